@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 /// Much of some stores' files was reserved and never written.
 const TRIES: usize = 200;
 const SAMPLE: usize = 512;
+/// Bytes on each side of a bit that tell whether its place was written anew.
+const AROUND: u64 = 16;
 
 /// One bit that was turned over.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,27 +76,64 @@ fn list(root: &Path, below: &Path, files: &mut Vec<(PathBuf, u64)>) -> io::Resul
     Ok(())
 }
 
+/// The bits that are turned over, each with the bytes around it as they were left.
+#[derive(Default)]
+pub struct Turned(Vec<(Flip, Vec<u8>)>);
+
+impl Turned {
+    /// Turns all of them, or none.
+    pub fn turn(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
+        for (done, flip) in flips.iter().enumerate() {
+            if let Err(error) = flip.write(root, flip.is) {
+                for flip in &flips[..done] {
+                    flip.write(root, flip.was)?;
+                }
+                return Err(error);
+            }
+        }
+        for flip in flips {
+            let mut left = flip.around(root)?;
+            // Zeros behind it may be room that a log goes on into.
+            while left.len() as u64 > flip.offset.min(AROUND) + 1 && left.last() == Some(&0) {
+                left.pop();
+            }
+            self.0.push((flip.clone(), left));
+        }
+        Ok(())
+    }
+
+    /// Turns those back whose place is as it was left: what a server has mended or replaced is its own.
+    pub fn turn_back(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
+        let mut untouched = Vec::new();
+        for (flip, left) in &self.0 {
+            if flips.contains(flip) && flip.around(root)?.starts_with(left) {
+                untouched.push(flip);
+            }
+        }
+        for flip in untouched {
+            flip.write(root, flip.was)?;
+        }
+        self.0.retain(|(flip, _)| !flips.contains(flip));
+        Ok(())
+    }
+}
+
 impl Flip {
-    /// From one of its two values to the other; anything else stays.
-    pub(crate) fn turn(&self, root: &Path) -> io::Result<()> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(root.join(&self.file));
-        let file = match file {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+    fn write(&self, root: &Path, byte: u8) -> io::Result<()> {
+        let file = OpenOptions::new().write(true).open(root.join(&self.file))?;
+        file.write_all_at(&[byte], self.offset)
+    }
+
+    /// Nothing of a file that is gone.
+    fn around(&self, root: &Path) -> io::Result<Vec<u8>> {
+        let file = match fs::File::open(root.join(&self.file)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             file => file?,
         };
-        let mut byte = [0];
-        if file.read_at(&mut byte, self.offset)? == 0 {
-            return Ok(());
-        }
-        let turned = match byte[0] {
-            byte if byte == self.was => self.is,
-            byte if byte == self.is => self.was,
-            _ => return Ok(()),
-        };
-        file.write_all_at(&[turned], self.offset)
+        let mut bytes = vec![0; 2 * AROUND as usize + 1];
+        let count = file.read_at(&mut bytes, self.offset.saturating_sub(AROUND))?;
+        bytes.truncate(count);
+        Ok(bytes)
     }
 }
 
@@ -115,17 +154,25 @@ mod tests {
         assert_eq!(flips.len(), 3);
         assert_eq!(choose(root, 1, 3).unwrap(), flips);
 
-        let turn = || flips.iter().for_each(|flip| flip.turn(root).unwrap());
-        turn();
+        let mut turned = Turned::default();
+        turned.turn(root, &flips).unwrap();
         let found = fs::read(root.join("wal/1.log")).unwrap();
         let wrong = found.iter().zip(&log).filter(|(a, b)| a != b);
         let bits: u32 = wrong.map(|(a, b)| (a ^ b).count_ones()).sum();
         assert_eq!(bits, 3);
-        turn();
+        turned.turn_back(root, &flips).unwrap();
         assert!(fs::read(root.join("wal/1.log")).unwrap() == log);
+        // One that the server has mended, and one with other data that happen to have the wrong byte there.
+        for written in [log.clone(), vec![flips[0].is; 6_000]] {
+            turned.turn(root, &flips).unwrap();
+            fs::write(root.join("wal/1.log"), &written).unwrap();
+            turned.turn_back(root, &flips).unwrap();
+            assert!(fs::read(root.join("wal/1.log")).unwrap() == written);
+        }
         // A file that the server has removed since then.
+        turned.turn(root, &flips).unwrap();
         fs::remove_file(root.join("wal/1.log")).unwrap();
-        turn();
+        turned.turn_back(root, &flips).unwrap();
         assert!(choose(root, 1, 3).unwrap().is_empty());
     }
 }

@@ -60,6 +60,7 @@ pub struct Disk {
     folder: PathBuf,
     served: Arc<Served>,
     session: BackgroundSession,
+    turned: parking_lot::Mutex<corrupt::Turned>,
 }
 
 /// Why no such disk can be had here, if none can.
@@ -92,6 +93,7 @@ impl Disk {
             folder: folder.to_owned(),
             served,
             session,
+            turned: Default::default(),
         })
     }
 
@@ -129,23 +131,18 @@ impl Disk {
 
     /// Turns over one bit in each of so many places that hold data. For when no program uses the disk.
     pub fn corrupt(&self, seed: u64, places: usize) -> Result<Vec<Flip>, Error> {
-        let flips = corrupt::choose(self.served.root(), seed, places);
-        let flips = flips.and_then(|flips| self.turn(&flips).map(|()| flips));
+        let root = self.served.root();
+        let flips = corrupt::choose(root, seed, places);
+        let flips = flips.and_then(|flips| self.turned.lock().turn(root, &flips).map(|()| flips));
+        self.forget_cached();
         flips.map_err(|source| self.wrong("turn bits over", source))
     }
 
     /// Turns them back, where the file is still there and has not changed in that place.
     pub fn repair(&self, flips: &[Flip]) -> Result<(), Error> {
-        self.turn(flips)
-            .map_err(|source| self.wrong("turn bits back", source))
-    }
-
-    fn turn(&self, flips: &[Flip]) -> io::Result<()> {
-        for flip in flips {
-            flip.turn(self.served.root())?;
-        }
+        let repaired = self.turned.lock().turn_back(self.served.root(), flips);
         self.forget_cached();
-        Ok(())
+        repaired.map_err(|source| self.wrong("turn bits back", source))
     }
 
     /// Has the kernel ask anew for what is in the files.
