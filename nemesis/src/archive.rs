@@ -98,6 +98,8 @@ pub struct Archive {
     mishap: Mishap,
     /// Noted before its disk is touched.
     hit: bool,
+    /// Requests that met the trouble, as the first try to heal found them.
+    met: Option<u64>,
     loss: LoseEverything,
 }
 
@@ -106,6 +108,7 @@ impl Archive {
         Self {
             mishap,
             hit: false,
+            met: None,
             loss: LoseEverything::default(),
         }
     }
@@ -157,7 +160,7 @@ impl Nemesis for Archive {
             return Ok(effect);
         }
         let disk = disk(ctx)?;
-        let met = disk.met();
+        let met = *self.met.get_or_insert(disk.met());
         if self.mishap == Mishap::LostWhileSlow {
             effect = self.loss.heal(ctx).await?;
             disk.set_trouble(Trouble::None);

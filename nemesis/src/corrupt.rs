@@ -12,6 +12,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
+use futures::future::join_all;
 use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
@@ -40,7 +41,12 @@ pub static DEFINITION: Definition = Definition {
 #[derive(Default)]
 pub struct Corrupt {
     kill: Kill,
+    hit: Vec<NodeId>,
     turned: Vec<(NodeId, Vec<Flip>)>,
+    /// Whether bits were turned on all that were hit.
+    effective: bool,
+    /// Why a server did not run with its wrong bits.
+    refusal: Option<String>,
 }
 
 #[async_trait]
@@ -54,6 +60,10 @@ impl Nemesis for Corrupt {
         systems::USUALLY_ANSWERS * 2 + Duration::from_secs(10)
     }
 
+    fn waits(&self) -> u32 {
+        2
+    }
+
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         let mut aim = servers::aim_at(fault.target.resolve(view, stream)?, view);
         aim.shape.insert(SEED.into(), json!(stream.below(1 << 32)));
@@ -61,6 +71,7 @@ impl Nemesis for Corrupt {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+        self.hit.clone_from(&aim.nodes);
         let mut effect = self.kill.inject(ctx, aim).await?;
         let seed = aim.shape.get(SEED).and_then(serde_json::Value::as_u64);
         for (i, node) in aim.nodes.iter().enumerate() {
@@ -80,46 +91,56 @@ impl Nemesis for Corrupt {
             });
             self.turned.push((node.clone(), flips));
         }
+        self.effective = true;
         Ok(effect)
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        let refusal = match self.kill.heal(ctx).await {
-            Ok(effect) => match self.one_that_ended(ctx).await? {
-                None => {
-                    self.repair(ctx).await?;
-                    return Ok(effect);
-                }
-                Some(node) => format!("{node} ended soon after its start"),
-            },
-            Err(error) => error.to_string(),
-        };
-        let nodes: Vec<NodeId> = self.turned.iter().map(|(node, _)| node.clone()).collect();
-        for node in &nodes {
+        if !self.effective {
+            // No server is to meet a fault of which the records say that it failed.
+            let repaired = self.repair(ctx).await;
+            return repaired.and(self.kill.heal(ctx).await);
+        }
+        if self.refusal.is_none() {
+            self.refusal = Some(match self.kill.heal(ctx).await {
+                Ok(effect) => match self.one_that_ended(ctx).await? {
+                    None => return self.repair(ctx).await.map(|()| effect),
+                    Some(node) => format!("{node} ended soon after its start"),
+                },
+                Err(error) => error.to_string(),
+            });
+        }
+        for (node, _) in &self.turned {
             if ctx.status(node, servers::STATUS_LIMIT).await.is_err()
                 && let Some(server) = ctx.process(node)
             {
                 kill::end(ctx, &server).await?;
             }
         }
-        self.repair(ctx).await?;
-        self.kill = Kill::default();
+        let repaired = self.repair(ctx).await;
         let at = ctx.clock.now();
-        let mut proof = proof_of([("refused", json!(refusal))]);
-        for node in &nodes {
-            let server = match ctx.process(node) {
-                Some(server) => server,
-                None => ctx.start_server(node).await?,
-            };
-            let waited = servers::answer(ctx, node).await?.as_millis();
-            let text = format!(
-                "with its disk right again, process {} answered after {waited} ms",
-                server.pid
-            );
-            proof.insert(node.to_string(), json!(text));
+        let back = join_all(self.hit.iter().map(|node| bring_back(ctx, node))).await;
+        repaired?;
+        let mut proof = proof_of([("refused", json!(self.refusal))]);
+        for (node, how) in self.hit.iter().zip(back) {
+            proof.insert(node.to_string(), json!(how?));
         }
+        *self = Self::default();
         Ok(Effect { at, proof })
     }
+}
+
+/// Sees to it that the server of a repaired disk runs and answers. How that went, in words.
+async fn bring_back(ctx: &Context, node: &NodeId) -> Result<String> {
+    let server = match ctx.runs(node).await? {
+        true => ctx.server(node)?,
+        false => ctx.start_server(node).await?,
+    };
+    let waited = servers::answer(ctx, node).await?.as_millis();
+    Ok(format!(
+        "with its disk right again, process {} answered after {waited} ms",
+        server.pid
+    ))
 }
 
 impl Corrupt {
@@ -137,11 +158,16 @@ impl Corrupt {
     }
 
     /// Gives the disks their bits back, also where a server has begun to work with wrong ones.
+    /// A disk on which that fails is left for the next try.
     async fn repair(&mut self, ctx: &Context) -> Result<()> {
-        for (node, flips) in std::mem::take(&mut self.turned) {
+        let mut all = Ok(());
+        for (node, flips) in self.turned.clone() {
             let disk = disks::of(ctx, &node)?;
-            disks::order(&disk, move |disk| disk.repair(&flips)).await??;
+            match disks::order(&disk, move |disk| disk.repair(&flips)).await? {
+                Ok(()) => self.turned.retain(|(other, _)| *other != node),
+                Err(error) => all = all.and(Err(error.into())),
+            }
         }
-        Ok(())
+        all
     }
 }

@@ -11,8 +11,9 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultTraits;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +49,8 @@ pub(crate) struct DiskTrouble {
     trouble: Trouble,
     /// Noted before their disks are touched.
     hit: Servers,
+    /// Requests that met the trouble. A disk forgets them when it is well, and healing may take several tries.
+    met: BTreeMap<NodeId, u64>,
 }
 
 impl DiskTrouble {
@@ -56,6 +59,7 @@ impl DiskTrouble {
             kind,
             trouble,
             hit: Servers::default(),
+            met: BTreeMap::new(),
         })
     }
 }
@@ -112,6 +116,10 @@ impl Nemesis for DiskTrouble {
         systems::USUALLY_ANSWERS * 2 + Duration::from_secs(10)
     }
 
+    fn waits(&self) -> u32 {
+        2
+    }
+
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         let nodes = fault.target.resolve(view, stream)?;
         Ok(match fault.traits().ends_servers {
@@ -136,10 +144,14 @@ impl Nemesis for DiskTrouble {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        let healing = self.hit.iter().map(|server| async move {
+        for server in self.hit.iter() {
             let disk = of(ctx, &server.node)?;
-            let met = disk.met();
+            self.met.entry(server.node.clone()).or_insert(disk.met());
             disk.set_trouble(Trouble::None);
+        }
+        let met = &self.met;
+        let healing = self.hit.iter().map(|server| async move {
+            let (disk, met) = (of(ctx, &server.node)?, met[&server.node]);
             if let Err(error) = order(&disk, |disk| disk.probe()).await? {
                 let text = format!("{}: its disk fails still: {error}", server.node);
                 return Err(Error::Failed(text));
@@ -148,7 +160,7 @@ impl Nemesis for DiskTrouble {
             let text = json!(format!("{met} requests of programs had met it; {how}"));
             Ok::<_, Error>((server.node.to_string(), text))
         });
-        let proof = try_join_all(healing).await?.into_iter().collect();
+        let proof = join_all(healing).await.into_iter().collect::<Result<_>>()?;
         self.hit.clear();
         Ok(Effect::now(ctx, proof))
     }

@@ -1,8 +1,9 @@
 //! Whether a plan can be followed at all: told before anything runs, from the plan alone, so that a plan that is only
 //! printed is held to the same as one that is run.
 
+use crate::definition::Lasts;
 use crate::links::Shape;
-use crate::{Error, Plan, PlannedFault, Result, Target};
+use crate::{Error, Kind, Plan, PlannedFault, Result, Target};
 use testbed::NodeId;
 
 impl Plan {
@@ -12,8 +13,11 @@ impl Plan {
         let refused: Vec<String> = self
             .faults
             .iter()
-            .filter_map(|fault| {
-                let reason = self.why_not(fault)?;
+            .enumerate()
+            .filter_map(|(at, fault)| {
+                let reason = self
+                    .why_not(fault)
+                    .or_else(|| overlap(self.faults[..at].last()?, fault))?;
                 Some(format!("fault {} ({}): {reason}", fault.number, fault.kind))
             })
             .collect();
@@ -23,9 +27,37 @@ impl Plan {
         }
     }
 
+    /// Makes it say what happens when it is followed: whom each fault hits, and that none begins before the one before it is
+    /// over. A sentence for each change.
+    pub fn normalize(&mut self) -> Vec<String> {
+        let mut changes = Vec::new();
+        let mut free_ms = 0;
+        for fault in &mut self.faults {
+            let name = format!("fault {} ({})", fault.number, fault.title());
+            let hit = hit(fault);
+            if hit != fault.target {
+                changes.push(format!(
+                    "{name} can't hit `{}`: its target is `{hit}`",
+                    fault.target
+                ));
+                fault.target = hit;
+            }
+            if fault.start_ms < free_ms {
+                changes.push(format!(
+                    "{name} waits for the one before it, until {}",
+                    seconds(free_ms)
+                ));
+                fault.start_ms = free_ms;
+            }
+            free_ms = end_ms(fault);
+        }
+        changes
+    }
+
     fn why_not(&self, fault: &PlannedFault) -> Option<String> {
         self.no_such_way(fault)
             .or_else(|| nobody(&fault.target, self.nodes))
+            .or_else(|| hits_others(fault))
             .or_else(|| {
                 let idle = !fault.settings.is_empty() && !fault.traits().ends_servers;
                 idle.then(|| "it starts no server anew, so it can't bring other settings".into())
@@ -52,6 +84,43 @@ impl Plan {
         let needs = || format!("{variant} needs {least} nodes, there are {}", self.nodes);
         (self.nodes < least).then(needs)
     }
+}
+
+/// Whom a fault hits: some have no choice, and some take one node at a time.
+fn hit(fault: &PlannedFault) -> Target {
+    match (fault.kind, fault.way()) {
+        (Kind::LoseEverything | Kind::Archive, _) | (_, Some(Shape::MajorityRing)) => Target::All,
+        (Kind::Transfer, _) => Target::Leader,
+        (Kind::Lag | Kind::Members, _) | (_, Some(Shape::Bridge | Shape::OneWay))
+            if !fault.target.is_particular() =>
+        {
+            Target::One
+        }
+        _ => fault.target.clone(),
+    }
+}
+
+/// That it would hit another node than the named one, or end more servers than it was asked to.
+fn hits_others(fault: &PlannedFault) -> Option<String> {
+    let (named, hit) = (&fault.target, hit(fault));
+    let ends_all = hit == Target::All && fault.traits().ends_servers;
+    (hit != *named && (named.is_particular() || ends_all))
+        .then(|| format!("it can't be aimed at `{named}`; write `target: {hit}`"))
+}
+
+/// When it is over at the earliest.
+fn end_ms(fault: &PlannedFault) -> u64 {
+    match fault.kind.definition().lasts {
+        Lasts::AsDrawn => fault.start_ms.saturating_add(fault.duration_ms),
+        Lasts::UntilEffective(_) => fault.start_ms,
+    }
+}
+
+fn overlap(before: &PlannedFault, fault: &PlannedFault) -> Option<String> {
+    let end = end_ms(before);
+    (fault.start_ms < end).then(|| format!(
+"it begins at {}, before fault {} is over; faults can't overlap and come in the order of the list, so its \
+             start_ms must be {end} at least", seconds(fault.start_ms), before.number))
 }
 
 /// Why a target is nobody in a cluster of so many.
@@ -88,9 +157,9 @@ fn seconds(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Variant;
     use crate::members::Change;
     use crate::schedule::Schedule;
-    use crate::{Kind, Variant};
     use std::time::Duration;
 
     fn fault(kind: Kind, target: &str, start_ms: u64) -> PlannedFault {
@@ -195,7 +264,43 @@ mod tests {
                 let plan = schedule.plan(seed).unwrap();
                 assert_eq!(plan.kinds(), kinds.iter().copied().collect(), "{plan}");
                 plan.check().unwrap();
+                assert_eq!(plan.clone().normalize(), [""; 0]);
             }
+        }
+    }
+
+    #[test]
+    fn faults_that_overlap_or_are_out_of_order_are_refused() {
+        let after = |kind, start| {
+            refusal(
+                3,
+                &[fault(kind, "n1", 1_000), fault(Kind::Kill, "n2", start)],
+            )
+        };
+        for start in [0, 1_000, 1_499] {
+            assert!(after(Kind::Pause, start).ends_with("must be 1500 at least"));
+        }
+        assert_eq!(after(Kind::Pause, 1_500), "");
+        // Its duration is a guess.
+        assert_eq!(after(Kind::Lag, 1_200), "");
+    }
+
+    #[test]
+    fn a_target_that_a_fault_can_t_have_is_refused_or_corrected_aloud() {
+        for (kind, named, hit, refused) in [
+            (Kind::LoseEverything, "n3", "all", true),
+            (Kind::LoseEverything, "minority", "all", true),
+            (Kind::Archive, "leader", "all", true),
+            (Kind::Transfer, "follower", "leader", true),
+            (Kind::Transfer, "one", "leader", false),
+            (Kind::Lag, "minority", "one", false),
+            (Kind::Members, "all", "one", false),
+        ] {
+            let mut plan = Plan::of(1, 5, Duration::from_secs(9), &[fault(kind, named, 0)]);
+            assert_eq!(plan.check().is_err(), refused, "{plan}");
+            assert_eq!(plan.normalize().len(), 1);
+            assert_eq!(plan.faults[0].target.to_string(), hit);
+            plan.check().unwrap();
         }
     }
 }

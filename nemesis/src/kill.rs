@@ -66,8 +66,10 @@ impl Nemesis for Kill {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let mut started = Vec::new();
         for old in self.killed.iter() {
-            started.push((old, restart(ctx, old).await?));
+            started.push(restart(ctx, old).await.map(|new| (old, new)));
         }
+        // One that can't start does not keep the others down.
+        let started = started.into_iter().collect::<Result<Vec<_>>>()?;
         let at = ctx.clock.now();
         let answers = started.iter().map(|(old, new)| async move {
             let waited = answer(ctx, &new.node).await?;

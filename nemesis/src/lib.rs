@@ -164,6 +164,10 @@ pub trait Nemesis: Send {
     fn limit(&self) -> Duration {
         Duration::from_secs(20)
     }
+    /// How often healing may wait for a server to answer, one wait after the other.
+    fn waits(&self) -> u32 {
+        1
+    }
     /// Decides what to hit. Breaks nothing.
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim>;
     /// Breaks it and shows that it is broken.

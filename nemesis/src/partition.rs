@@ -59,11 +59,15 @@ impl Nemesis for Partition {
         let mut direction = None;
         let first = hit[0].clone();
         let cuts = match fault.way().unwrap_or(Shape::One) {
-            Shape::One | Shape::LeaderAlone => links::isolate(&hit[..1], &nodes),
+            Shape::One | Shape::LeaderAlone if hit == nodes => links::all(&nodes),
+            Shape::One | Shape::LeaderAlone => links::isolate(&hit, &nodes),
             Shape::Halves => {
                 // Exactly half when their number is even, which leaves no majority.
                 let mut drawn = nodes.clone();
                 stream.shuffle(&mut drawn);
+                if fault.target.is_particular() {
+                    drawn.sort_by_key(|node| *node != first);
+                }
                 hit = drawn[..nodes.len() / 2].to_vec();
                 hit.sort_by_key(|node| nodes.iter().position(|other| other == node));
                 links::isolate(&hit, &nodes)

@@ -1,4 +1,4 @@
-//! Power loss: every server ends at once and starts again, as after a power cut.
+//! Power loss: servers end at once and start again, as after a power cut.
 //!
 //! A kill alone loses nothing that the kernel already holds. So either the system was set up to lose what it did not sync,
 //! or its nodes have disks that do. What that means for the data is not seen here but by the checkers. Proof: as of a kill,
@@ -14,7 +14,7 @@ use checker::history::faults::FaultColor;
 
 pub static DEFINITION: Definition = Definition {
     name: "power-loss",
-    description: "all servers end at once and lose what they had not synced",
+    description: "servers end at once and lose what they had not synced: all, unless a schedule names some",
     least_nodes: 1,
     needs: &[Need::UnsyncedLoss],
     rhythm: Rhythm::Rounds(1),
@@ -36,8 +36,8 @@ impl Nemesis for PowerLoss {
         Kind::PowerLoss
     }
 
-    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(servers::aim_at(Target::All.resolve(view, stream)?, view))
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+        Ok(servers::aim_at(fault.target.resolve(view, stream)?, view))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {

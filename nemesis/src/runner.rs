@@ -321,7 +321,7 @@ impl<'a> Run<'a> {
     async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
         let servers = self.ctx.system.servers();
         let answers = servers.map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
-        let own = nemesis.limit() + answers.saturating_sub(USUALLY_ANSWERS);
+        let own = nemesis.limit() + answers.saturating_sub(USUALLY_ANSWERS) * nemesis.waits();
         let limit = limit.map_or(own, |limit| limit.min(own));
         timeout(limit, nemesis.heal(self.ctx))
             .await

@@ -45,6 +45,11 @@ impl Target {
         }
     }
 
+    /// Whether it says which node, and not only how many.
+    pub(crate) fn is_particular(&self) -> bool {
+        matches!(self, Target::Leader | Target::Follower | Target::Node(_))
+    }
+
     fn name(&self) -> &str {
         match self {
             Target::One => "one",

@@ -25,6 +25,11 @@ impl Disk for FakeDisk {
     fn set_trouble(&self, trouble: Trouble) {
         let mut state = self.note(&format!("disk {trouble:?}"));
         let ends = state.has(Fault::Delicate) && trouble != Trouble::None;
+        if trouble != Trouble::None {
+            state.deaf = state
+                .deaf_for()
+                .map(|time| tokio::time::Instant::now() + time);
+        }
         state.troubles.insert(self.id.clone(), trouble);
         let server = state.servers.get_mut(&self.id);
         if let (true, Some((_, now))) = (ends, server.and_then(|one| one.process.as_mut())) {
@@ -33,7 +38,10 @@ impl Disk for FakeDisk {
     }
 
     fn met(&self) -> u64 {
-        7
+        match self.state.lock().unwrap().troubles.get(&self.id) {
+            None | Some(Trouble::None) => 0,
+            Some(_) => 7,
+        }
     }
 
     fn probe(&self) -> io::Result<Duration> {
@@ -55,6 +63,9 @@ impl Disk for FakeDisk {
 
     fn corrupt(&self, _seed: u64, places: usize) -> testbed::Result<Vec<Flip>> {
         let mut state = self.note("corrupt");
+        if state.has(Fault::EmptyDisk) && self.id.as_str() == "n2" {
+            return Ok(Vec::new());
+        }
         state.servers.get_mut(&self.id).unwrap().is_corrupt = true;
         let flip = |i| Flip {
             file: "log".into(),
@@ -67,6 +78,12 @@ impl Disk for FakeDisk {
 
     fn repair(&self, _flips: &[Flip]) -> testbed::Result<()> {
         let mut state = self.note("repair");
+        if state.has(Fault::NoRepair) && self.id.as_str() == "n2" {
+            return Err(testbed::Error::Io {
+                what: "turn bits back".into(),
+                source: io::ErrorKind::Other.into(),
+            });
+        }
         state.servers.get_mut(&self.id).unwrap().is_corrupt = false;
         Ok(())
     }

@@ -74,6 +74,12 @@ pub(crate) enum Fault {
     Delicate,
     /// Servers don't start as long as their data is wrong.
     Careful,
+    /// The disk of n2 holds no data.
+    EmptyDisk,
+    /// The disk of n2 does not get its bits back.
+    NoRepair,
+    /// Servers may take 100 s to answer, and take so many after their disks have failed.
+    DeafFor(u64),
     /// The system keeps no archive.
     NoArchive,
     /// It keeps it outside of the run.
@@ -99,6 +105,8 @@ struct State {
     term: u64,
     commit: u64,
     grown: Instant,
+    /// Until when no server answers.
+    deaf: Option<Instant>,
     next_pid: i32,
     done: Vec<String>,
     /// The journal whose last line is noted with the first act after it.
@@ -169,6 +177,7 @@ impl FakeCluster {
             term: 0,
             commit: 0,
             grown: Instant::now(),
+            deaf: None,
             next_pid: 201,
             done: Vec::new(),
             journal: None,
@@ -245,6 +254,13 @@ impl FakeCluster {
 }
 
 impl State {
+    fn deaf_for(&self) -> Option<Duration> {
+        self.faults.iter().find_map(|fault| match fault {
+            Fault::DeafFor(seconds) => Some(Duration::from_secs(*seconds)),
+            _ => None,
+        })
+    }
+
     fn has(&self, fault: Fault) -> bool {
         self.faults.contains(&fault)
     }

@@ -79,6 +79,11 @@ impl Servers for FakeSystem {
         self.0.processes.start(node, &program()).await
     }
 
+    fn answers_within(&self) -> Duration {
+        let deaf = self.0.lock().deaf_for();
+        deaf.map_or(systems::USUALLY_ANSWERS, |_| Duration::from_secs(100))
+    }
+
     async fn wipe(&self, node: &NodeId) -> systems::Result<()> {
         let mut state = self.0.lock();
         assert!(!state.runs(node), "the data of a running server");
@@ -99,7 +104,7 @@ impl Monitor for FakeSystem {
     async fn status(&self, node: &NodeId, _limit: Duration) -> systems::Result<ServerStatus> {
         let mut state = self.0.lock();
         state.advance();
-        if !state.runs(node) {
+        if !state.runs(node) || state.deaf > Some(tokio::time::Instant::now()) {
             let text = format!("{node}: connection refused");
             return Err(systems::Error::Failed(text));
         }

@@ -563,3 +563,55 @@ async fn a_server_with_wrong_bits_serves_or_gets_them_back() {
     assert!(refuses.proof(Step::Healed).contains("refused"));
     assert!(refuses.cluster.is_whole());
 }
+
+#[tokio::test(start_paused = true)]
+async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
+    let plan = plan(vec![fault(1, Kind::Corrupt, Target::All)]);
+    let half = trial(&plan, &[Fault::EmptyDisk], None).await;
+    let done = half.cluster.done();
+    assert!(done.contains("corrupt n2\nrepair n1\nstart n1"), "{done}");
+    assert!(half.cluster.is_whole());
+
+    let stuck = trial(&plan, &[Fault::NoRepair, Fault::Careful], None).await;
+    let done = stuck.cluster.done();
+    let (_, after) = done.split_once("repair n5").expect(&done);
+    assert!(
+        after.contains("start n5") && after.contains("repair n2"),
+        "{done}"
+    );
+    assert_eq!(stuck.summary.healed, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_gets_its_own_time_twice_and_every_try_knows_what_met_the_fault() {
+    let plan = plan(vec![fault(1, Kind::DiskError, Target::Leader)]);
+    for (seconds, failed_tries) in [(190, 0), (250, 1)] {
+        let trial = trial(&plan, &[Fault::DeafFor(seconds)], None).await;
+        assert_eq!(
+            trial.summary.failed.len(),
+            failed_tries,
+            "{}",
+            trial.script()
+        );
+        assert!(trial.proof(Step::Healed).contains("7 requests"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn faults_hit_the_nodes_that_are_named() {
+    for node in (1..=5).map(NodeId::numbered) {
+        let target = Target::Node(node.clone());
+        let power = plan(vec![fault(1, Kind::PowerLoss, target.clone())]);
+        let done = trial(&power, &[], None).await.cluster.done();
+        for act in ["Kill", "lose power"] {
+            assert_eq!(done.matches(act).count(), 1, "{done}");
+            assert!(done.contains(&format!("{act} {node}")), "{done}");
+        }
+        let halves = trial(&plan(vec![partition(Shape::Halves, target)]), &[], None).await;
+        assert!(halves.script.records[0].targets.contains(&node.to_string()));
+    }
+    for (target, links) in [(Target::Minority, 12), (Target::All, 20)] {
+        let cut = trial(&plan(vec![partition(Shape::One, target)]), &[], None).await;
+        assert_eq!(cut.script.records[1].proof["links_cut"], links);
+    }
+}
