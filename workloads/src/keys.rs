@@ -44,3 +44,7 @@ pub const TRANSFERS: i64 = 78 * BLOCK;
 pub const FILLING: i64 = 1_024 * BLOCK;
 pub const PROBES: i64 = 1_025 * BLOCK;
 pub const WARM_UP: i64 = 1_026 * BLOCK;
+/// For probes of stores that have no registers.
+pub const PROBED_LISTS: i64 = LISTS.end - BLOCK;
+pub const PROBED_SETS: i64 = SETS.end - BLOCK;
+pub const PROBED_COUNTERS: i64 = COUNTERS.end - BLOCK;

@@ -25,7 +25,7 @@ struct Life<'a> {
     acknowledgements: Vec<Acknowledgement<'a>>,
 }
 
-/// AllCases of each kind of violation.
+/// Cases of each kind of violation.
 #[derive(Default)]
 struct AllCases {
     duplicated: Cases,
@@ -54,10 +54,11 @@ pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgem
         let life = lives.entry(group(key)).or_default();
         count_outcomes(list, &mut figures);
         // Without a final read, the longest read is what the others are compared with.
-        let last = list.final_read();
+        let finals = list.final_reads();
+        let last = finals.iter().copied().max_by_key(|read| read.items.len());
         if let Some(last) = last {
             judge_final(key, list, last, &mut figures, &mut cases);
-            live(life, key, list, last);
+            live(life, key, list, &finals, last);
         } else if !list.appends.is_empty() {
             figures.unread_lists += 1;
             unread.get_or_insert(*key);
@@ -167,8 +168,14 @@ fn judge_final(
     }
 }
 
-fn live<'a>(life: &mut Life<'a>, key: &'a Key, list: &List<'a>, last: &Read<'_>) {
-    let survived: HashSet<i64> = last.items.iter().copied().collect();
+fn live<'a>(
+    life: &mut Life<'a>,
+    key: &'a Key,
+    list: &List<'a>,
+    finals: &[&Read<'_>],
+    last: &Read<'_>,
+) {
+    let survived: HashSet<i64> = finals.iter().flat_map(|read| read.items).copied().collect();
     for append in list.appends.values() {
         let invoked = append.invocation.time;
         life.began = Some(life.began.map_or(invoked, |began| began.min(invoked)));
@@ -313,6 +320,11 @@ fn judge_read(
         name(&mut cases.contradicted, events, || {
             let (who, found) = (who(), read.items[same]);
             match reference.items.get(same) {
+                Some(instead) if read.is_final => format!(
+                    "{who} read {found} in place {} of key {key}, where process {} finally read {instead}",
+                    same + 1,
+                    reference.event.process
+                ),
                 Some(instead) => format!(
                     "{who} read {found} in place {} of key {key}, where {instead} stands at the end",
                     same + 1
@@ -367,11 +379,14 @@ fn violations(
 ) -> (Vec<String>, Vec<u64>) {
     let (mut violations, mut events) = (Vec::new(), Vec::new());
     if let Some(first) = lost.first() {
+        let span = match figures.lost {
+            1 => String::new(),
+            _ => format!(" (written within {:.3} s)", figures.lost_span_seconds),
+        };
         violations.push(format!(
-            "{} acknowledged {} missing from the final reads ({:.3} s of work); the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
+            "{} acknowledged {} missing from the final reads{span}; the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
             figures.lost,
             if figures.lost == 1 { "append is" } else { "appends are" },
-            figures.lost_seconds,
             first.process,
             first.value,
             first.key,

@@ -2,7 +2,7 @@
 
 use crate::history::{Event, Operation};
 use crate::{History, Key, Op, Phase, Ret};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// One list of a history. Positions are those in [`History::events`].
 #[derive(Debug, Default)]
@@ -33,8 +33,10 @@ pub struct Read<'a> {
     pub completed_at: usize,
     pub event: &'a Event,
     pub items: &'a [i64],
-    /// Invoked after every append of the history.
+    /// Invoked after every append of the history was, and after those to its list were acknowledged.
     pub is_final: bool,
+    /// Invoked after the last thing that the nemesis did.
+    pub after_faults: bool,
 }
 
 impl<'a> Append<'a> {
@@ -47,17 +49,31 @@ impl<'a> Append<'a> {
 }
 
 impl List<'_> {
-    /// The read that tells what the list finally held.
-    pub fn final_read(&self) -> Option<&Read<'_>> {
-        self.reads.iter().rfind(|read| read.is_final)
+    /// The reads that tell what the list finally held, in their order. Processes may ask different servers, so the last
+    /// word of each counts, unless a fault came between it and the last of all.
+    pub fn final_reads(&self) -> Vec<&Read<'_>> {
+        let mut heard = HashSet::new();
+        let mut reads = Vec::new();
+        for read in self.reads.iter().rev().filter(|read| read.is_final) {
+            if (reads.is_empty() || read.after_faults) && heard.insert(read.event.process) {
+                reads.push(read);
+            }
+        }
+        reads.reverse();
+        reads
     }
 }
 
 /// Collects the lists of a history; an error says why it can't be judged.
-pub fn collect(history: &History) -> Result<BTreeMap<&Key, List<'_>>, String> {
-    let operations = history
+pub fn collect(
+    history: &History,
+    wanted: fn(&Key) -> bool,
+) -> Result<BTreeMap<&Key, List<'_>>, String> {
+    let mut operations = history
         .operations()
         .map_err(|error| format!("not a history: {error}"))?;
+    operations.retain(|operation| operation.op().key().is_some_and(wanted));
+    let last_fault = history.nemesis.iter().map(|event| event.index).max();
     let last_append = operations
         .iter()
         .rfind(|operation| matches!(operation.op(), Op::Append { .. }))
@@ -88,10 +104,18 @@ pub fn collect(history: &History) -> Result<BTreeMap<&Key, List<'_>>, String> {
                         event,
                         items,
                         is_final: last_append.is_none_or(|last| operation.invoked_at > last),
+                        after_faults: last_fault <= Some(operation.invocation.index),
                     });
                 }
             }
             _ => {}
+        }
+    }
+    for list in lists.values_mut() {
+        let acknowledged = list.appends.values().filter_map(Append::acknowledged);
+        let last = acknowledged.map(|(at, _)| at).max();
+        for read in &mut list.reads {
+            read.is_final &= last < Some(read.invoked_at);
         }
     }
     Ok(lists)

@@ -1,10 +1,11 @@
 //! Durability: what was acknowledged must still be there. The source of RPO.
 //!
 //! Clients append numbers to lists, each number to its list once, and read the lists when everything
-//! has recovered. The judgement compares the last such read of each list with what the clients were
+//! has recovered. The judgement compares the longest such read of each list with what the clients were
 //! told:
 //!
-//! - an acknowledged append must be in it, once: else work was *lost*, or done twice;
+//! - an acknowledged append must be in it, once. It is *lost* if no final read has it; a read that lacks what
+//!   another has is *stale*;
 //! - an append that was acknowledged before another was invoked must precede it;
 //! - an append of unknown outcome may be in it or not, and anywhere after what preceded it: it may take
 //!   effect late;
@@ -31,6 +32,7 @@ const NAMED: usize = 5;
 #[derive(Clone, Copy, Debug)]
 pub struct Ledger {
     group: fn(&Key) -> Key,
+    wanted: fn(&Key) -> bool,
 }
 
 /// What was kept and what was lost, in numbers. Counts are appends unless they say otherwise.
@@ -101,18 +103,26 @@ impl Default for Ledger {
 impl Ledger {
     /// Takes each list for a ledger of its own.
     pub fn new() -> Self {
-        Self { group: Key::clone }
+        Self {
+            group: Key::clone,
+            wanted: |_| true,
+        }
     }
 
     /// Takes the lists for which `group` gives the same key for one ledger, so that lost time is
     /// measured across them.
     pub fn grouped(self, group: fn(&Key) -> Key) -> Self {
-        Self { group }
+        Self { group, ..self }
+    }
+
+    /// Judges only these lists.
+    pub fn only(self, wanted: fn(&Key) -> bool) -> Self {
+        Self { wanted, ..self }
     }
 
     /// The judgement with typed figures; [`check`](Checker::check) makes a verdict of it.
     pub fn judge(&self, history: &History) -> Judgement {
-        match lists::collect(history) {
+        match lists::collect(history, self.wanted) {
             Ok(lists) => judge::judge(&lists, self.group),
             Err(reason) => Judgement {
                 unknown: Some(reason),

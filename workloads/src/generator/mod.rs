@@ -12,11 +12,13 @@
 //! | one after the other, with a barrier; a wait | [`Phases`], [`Sleep`] |
 //! | many keys, a group of threads on each | [`PerKey`] |
 //! | each operation until it succeeds | [`UntilOk`] |
+//! | the same reads from all other servers | [`EveryServer`] |
 //!
 //! A combinator hands an event only to the part that made its operation, so parts need not tell
 //! their own operations from others'.
 
 mod any;
+mod every_server;
 mod limit;
 mod mix;
 mod per_key;
@@ -28,6 +30,7 @@ mod threads;
 mod until_ok;
 
 pub use any::Any;
+pub use every_server::EveryServer;
 pub use limit::{Limit, TimeLimit};
 pub use mix::Mix;
 pub use per_key::PerKey;

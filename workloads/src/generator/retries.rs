@@ -63,4 +63,10 @@ impl<T> Retries<T> {
         let at = event.time.saturating_add(nanos(pause));
         self.waiting.push_back((at, thing));
     }
+
+    /// The same, before all others that are due then.
+    pub fn again_first(&mut self, event: &Event, pause: Duration, thing: T) {
+        self.again(event, pause, thing);
+        self.waiting.rotate_right(1);
+    }
 }

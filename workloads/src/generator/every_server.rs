@@ -1,0 +1,188 @@
+//! Final reads from every server: lost is what none has, stale is what one hides.
+
+use super::{Boxed, Retries, earlier};
+use crate::finale::PAUSE;
+use crate::{Context, Generator, Next};
+use checker::{Event, Op, Phase, Ret};
+use std::collections::BTreeSet;
+
+/// A server that fails one read so often is asked no more: some never serve clients.
+const TRIES: u32 = 3;
+
+/// Runs its part, then asks all other servers for what that has read. Where a list is not equally long everywhere, the server
+/// with the longest is asked once more: a history names no servers, and only a later read shows that an element is not gone.
+///
+/// Threads are dealt to the servers in turn, and there is one at least for each.
+pub struct EveryServer {
+    part: Boxed,
+    threads: u64,
+    round: Round,
+    reads: Vec<Read>,
+    /// By server: places in `reads`, with the tries that are left.
+    due: Vec<Retries<(usize, u32)>>,
+    given_up: BTreeSet<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    Part,
+    Others,
+    Longest,
+}
+
+struct Read {
+    op: Op,
+    /// The greatest length that was answered, and by which server.
+    longest: (usize, usize),
+    differs: bool,
+}
+
+impl EveryServer {
+    pub fn new(part: Boxed, servers: usize, threads: u64) -> Self {
+        Self {
+            part,
+            threads,
+            round: Round::Part,
+            reads: Vec::new(),
+            due: (0..servers).map(|_| Retries::new([])).collect(),
+            given_up: BTreeSet::new(),
+        }
+    }
+
+    /// The servers, counted from 0, that have not answered all that they were to.
+    pub fn unheard(&self) -> impl Iterator<Item = usize> {
+        (0..self.due.len()).filter(|server| {
+            self.round == Round::Part
+                || self.given_up.contains(server)
+                || !self.due[*server].is_empty()
+        })
+    }
+
+    fn begin(&mut self, round: Round, is_asked: fn(&Read, usize) -> bool) {
+        self.round = round;
+        for (server, due) in self.due.iter_mut().enumerate() {
+            let places = (0..self.reads.len()).filter(|at| is_asked(&self.reads[*at], server));
+            *due = Retries::new(places.map(|at| (at, TRIES)));
+        }
+    }
+
+    fn ask(&mut self, ctx: &Context<'_>) -> Next {
+        let servers = self.due.len();
+        let mut pending = None;
+        for (server, due) in self.due.iter_mut().enumerate() {
+            let mut free = ctx.free.iter().copied();
+            let free = free.find(|process| ctx.thread(*process) as usize % servers == server);
+            let own = Context {
+                free: free.as_slice(),
+                ..*ctx
+            };
+            match due.next(&own, |(at, _), process| {
+                (process, self.reads[*at].op.clone())
+            }) {
+                Next::Done => {}
+                Next::Pending { until } => pending = Some(earlier(pending.flatten(), until)),
+                op => return op,
+            }
+        }
+        pending.map_or(Next::Done, |until| Next::Pending { until })
+    }
+}
+
+impl Generator for EveryServer {
+    fn next(&mut self, ctx: &Context<'_>) -> Next {
+        loop {
+            let next = match self.round {
+                Round::Part => self.part.next(ctx),
+                _ => self.ask(ctx),
+            };
+            match (next, self.round) {
+                (Next::Done, Round::Part) => {
+                    // Lists tell what is lost: they come first, in case the time runs out.
+                    self.reads
+                        .sort_by_key(|read| !matches!(read.op, Op::List { .. }));
+                    self.begin(Round::Others, |read, server| read.longest.1 != server);
+                }
+                (Next::Done, Round::Others) => self.begin(Round::Longest, |read, server| {
+                    read.differs && read.longest.1 == server
+                }),
+                (next, _) => return next,
+            }
+        }
+    }
+
+    fn observe(&mut self, event: &Event) {
+        let server = (event.process.0 % self.threads) as usize % self.due.len();
+        let length = match &event.phase {
+            Phase::Ok(Ret::List(items)) => Some(items.len()),
+            Phase::Ok(_) => Some(0),
+            _ => None,
+        };
+        if self.round == Round::Part {
+            self.part.observe(event);
+            if let Some(length) = length.filter(|_| event.op.is_read_only()) {
+                self.reads.push(Read {
+                    op: event.op.clone(),
+                    longest: (length, server),
+                    differs: false,
+                });
+            }
+            return;
+        }
+        match (self.due[server].ended(event), length) {
+            (None, _) => {}
+            (Some((at, _)), Some(length)) => {
+                let read = &mut self.reads[at];
+                read.differs |= length != read.longest.0;
+                read.longest = read.longest.max((length, server));
+            }
+            (Some((_, 1)), None) => {
+                self.due[server] = Retries::new([]);
+                self.given_up.insert(server);
+            }
+            (Some((at, tries)), None) => {
+                self.due[server].again_first(event, PAUSE, (at, tries - 1))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checker::{Key, ProcessId, Reason};
+
+    #[test]
+    fn all_are_asked_one_that_refuses_is_given_up_and_the_longest_list_is_read_last() {
+        let part = crate::finale::until_ok([Op::List { key: Key::Int(1) }]);
+        let mut reads = EveryServer::new(part, 4, 4);
+        let free = [0, 1, 2, 3].map(ProcessId);
+        let (mut asked, mut time) = (Vec::new(), 0);
+        loop {
+            match reads.next(&Context {
+                time,
+                free: &free,
+                threads: 4,
+            }) {
+                Next::Done => break,
+                Next::Pending { until } => time = until.unwrap(),
+                Next::Op(process, op) => {
+                    asked.push(process.0);
+                    let phase = match process.0 {
+                        1 => Phase::Ok(Ret::List([1, 2].into())),
+                        2 => Phase::Fail(Reason::new("replica")),
+                        _ => Phase::Ok(Ret::List([1].into())),
+                    };
+                    reads.observe(&Event {
+                        index: 0,
+                        time,
+                        process,
+                        phase,
+                        op,
+                    });
+                }
+            }
+        }
+        assert_eq!(asked, [0, 1, 2, 3, 2, 2, 1]);
+        assert_eq!(Vec::from_iter(reads.unheard()), [2]);
+    }
+}
