@@ -11,6 +11,7 @@
 
 pub mod described;
 mod guarantees;
+mod last_words;
 pub mod maelstrom;
 pub mod null;
 mod processes;
@@ -119,6 +120,14 @@ pub trait System: Send + Sync {
     /// proves nothing.
     fn misunderstood(&self) -> Vec<String> {
         Vec::new()
+    }
+    /// Programs beside its servers that fail whenever they are started, by name, with their last words.
+    fn failed_helpers(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+    /// What [`System::ready`] found missing when it looked last.
+    fn awaited(&self) -> Option<String> {
+        None
     }
     /// Whether clients are processes of their own, which take their time to start.
     fn clients_are_programs(&self) -> bool {

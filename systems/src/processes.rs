@@ -1,20 +1,17 @@
 //! The server processes of a system, one on each node at the most: started, ended and asked why they did, alike for
 //! every system that runs servers.
 
-use crate::{Error, Result};
+use crate::{Error, Result, last_words};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Node, NodeId, Process, ProcessState, Program, Signal};
 
 /// For a server to end in an orderly way.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
-/// Of a server's log, in the report of its end.
-const LOG_LINES: usize = 5;
-const LOG_BYTES: u64 = 4096;
 
 /// See the module.
 pub struct Processes {
@@ -35,6 +32,8 @@ struct Server {
     node: Arc<dyn Node>,
     process: Process,
     log: PathBuf,
+    /// Bytes that earlier servers had written to it, where it is on this machine.
+    earlier: u64,
 }
 
 impl Processes {
@@ -84,8 +83,12 @@ impl Processes {
                 self.system, process.pid
             )));
         }
+        let earlier = length(&program.log);
         let process = node.spawn(program).await?;
         self.adopt(node, process.clone(), program.log.clone());
+        if let Some(server) = self.table.lock().servers.get_mut(id) {
+            server.earlier = earlier;
+        }
         match self.exit_report(id).await {
             None => Ok(process),
             Some(error) => Err(error),
@@ -102,7 +105,15 @@ impl Processes {
             .or_default()
             .insert(log.clone());
         let node = Arc::clone(node);
-        table.servers.insert(id, Server { node, process, log });
+        table.servers.insert(
+            id,
+            Server {
+                node,
+                process,
+                log,
+                earlier: 0,
+            },
+        );
     }
 
     /// Ends the server of a node in an orderly way, if one runs; an error after a bound.
@@ -165,16 +176,20 @@ impl Processes {
 impl Server {
     async fn last_lines(&self) -> String {
         let log = self.log.display();
-        let tail = match self.node.read(&self.log, None, LOG_BYTES).await {
+        let tail = match self.node.read(&self.log, None, last_words::BYTES).await {
             Ok(tail) => tail,
             Err(error) => return format!("its log can't be read: {error}"),
         };
-        let text = String::from_utf8_lossy(&tail);
+        let before_tail = length(&self.log).saturating_sub(tail.len() as u64);
+        let own = tail.get(self.earlier.saturating_sub(before_tail) as usize..);
+        let text = String::from_utf8_lossy(own.filter(|own| !own.is_empty()).unwrap_or(&tail));
         if text.trim().is_empty() {
             return format!("its log {log} is empty");
         }
-        let lines: Vec<_> = text.trim_end().lines().collect();
-        let tail = &lines[lines.len().saturating_sub(LOG_LINES)..];
-        format!("its log {log} ends:\n{}", tail.join("\n"))
+        format!("its log {log} ends:\n{}", last_words::of(&text))
     }
+}
+
+fn length(log: &Path) -> u64 {
+    log.metadata().map_or(0, |file| file.len())
 }

@@ -37,6 +37,8 @@ pub struct ServerAnswer {
 /// See the module.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Place {
+    /// As the description has it.
+    written: String,
     part: Part,
     readings: Vec<Reading>,
 }
@@ -254,6 +256,7 @@ impl FromStr for Place {
             Ok(*reading)
         });
         Ok(Self {
+            written: text.to_owned(),
             part,
             readings: readings.collect::<Result<_, String>>()?,
         })
@@ -273,13 +276,47 @@ impl Conditions {
 
     /// Whether all hold. A wanted text may name places of the same answer.
     pub fn hold(&self, answer: &ServerAnswer, names: &dyn Names) -> bool {
+        self.first_unmet(answer, names).is_none()
+    }
+
+    /// The first that does not hold, in words.
+    pub fn unmet(&self, answer: &ServerAnswer, names: &dyn Names) -> Option<String> {
+        let (place, wanted) = self.first_unmet(answer, names)?;
         let names = WithAnswer { answer, names };
-        self.0.iter().all(|(place, wanted)| {
+        let shown = |text: Option<&str>| {
+            text.map_or("nothing".to_owned(), |text| {
+                format!("`{}`", text::shown::short(text, SHOWN))
+            })
+        };
+        let wanted = wanted.iter().map(|wanted| {
+            shown(
+                wanted
+                    .as_ref()
+                    .and_then(|text| text.fill(&names).ok())
+                    .as_deref(),
+            )
+        });
+        let found = place.read(answer).unwrap_or_default();
+        Some(format!(
+            "{} is {}, not {}",
+            place.written,
+            shown(plain(&found).as_deref()),
+            wanted.collect::<Vec<_>>().join(" or ")
+        ))
+    }
+
+    fn first_unmet(
+        &self,
+        answer: &ServerAnswer,
+        names: &dyn Names,
+    ) -> Option<&(Place, Vec<Option<Template>>)> {
+        let names = WithAnswer { answer, names };
+        self.0.iter().find(|(place, wanted)| {
             let Ok(found) = place.read(answer) else {
-                return false;
+                return true;
             };
             let found = plain(&found);
-            wanted.iter().any(|wanted| match (wanted, &found) {
+            !wanted.iter().any(|wanted| match (wanted, &found) {
                 (None, found) => found.is_none(),
                 (Some(wanted), Some(found)) => wanted
                     .fill(&names)

@@ -6,7 +6,7 @@
 //! | [`template`], `answer`, `body` | its texts with names in them, the places in an answer, the body of a request |
 //! | [`ask`] | one request and what its answer means; `redis` speaks that protocol |
 //! | `deployment`, `on_node` | the nodes; what the names stand for on one, and the commands of its server |
-//! | `programs` | where programs are |
+//! | `programs`, `helpers` | where programs are; those that run beside a server |
 //! | `operations`, `client` | workloads' operations as requests |
 //! | `lines` | a client program in any language |
 //! | `status` | what servers say of themselves |
@@ -17,6 +17,7 @@ mod body;
 mod client;
 mod deployment;
 pub mod description;
+mod helpers;
 mod lines;
 mod on_node;
 pub mod operations;
@@ -27,6 +28,7 @@ mod status;
 pub mod template;
 
 pub use description::Description;
+pub use programs::named_files;
 
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
@@ -67,6 +69,7 @@ pub struct Described {
     processes: Processes,
     deployment: Deployment,
     clients: Arc<lines::Programs>,
+    awaited: parking_lot::Mutex<Option<String>>,
 }
 
 impl Described {
@@ -88,6 +91,10 @@ impl Described {
         }
         let program = match options.binary {
             Some(path) => path,
+            // Of a shipped description it is known that it needs all that it names.
+            None if description.folder.as_os_str().is_empty() => {
+                programs::installed(description).and(programs::program(description))?
+            }
             None => programs::program(description)?,
         };
         Ok(Self {
@@ -98,6 +105,7 @@ impl Described {
             http: crate::request::http(0)?,
             tested: programs::tested(description, &program),
             program,
+            awaited: Default::default(),
         })
     }
 
@@ -110,13 +118,17 @@ impl Described {
     ) -> std::result::Result<answer::ServerAnswer, String> {
         let mut connections = Connections::through(self.http.clone());
         let server = names.server(ask.port);
-        match ask.send(&mut connections, server, names, limit).await {
-            Ok(answer) if ask.done(&answer, names) => Ok(answer),
-            Ok(answer) => Err(answer.in_short()),
+        let why = match ask.send(&mut connections, server, names, limit).await {
+            Ok(answer) if ask.done(&answer, names) => return Ok(answer),
+            Ok(answer) => match ask.ok.unmet(&answer, names) {
+                Some(unmet) => format!("{unmet}, in the answer {}", answer.in_short()),
+                None => answer.in_short(),
+            },
             Err(
                 crate::request::Failure::Definite(why) | crate::request::Failure::Indefinite(why),
-            ) => Err(why.to_string()),
-        }
+            ) => why.to_string(),
+        };
+        Err(format!("`{}` at {server}: {why}", ask.shown(names)?.trim()))
     }
 
     async fn words(&self, id: &NodeId, limit: Duration) -> std::result::Result<Words, String> {
@@ -136,7 +148,7 @@ impl Described {
             let server = names.server(None);
             ask::connect(server, limit)
                 .await
-                .map_err(|_| "no connection".to_owned())?;
+                .map_err(|_| format!("no connection to {server}"))?;
         }
         if let (None, Some(applied), Some(kept)) = (
             words.status.first_index,
@@ -266,6 +278,9 @@ impl System for Described {
                 (Some(why), unformed) => {
                     form = unformed;
                     self.processes.check_all(env.nodes()).await?;
+                    let helpers = self.failed_helpers().into_values();
+                    let why = helpers.fold(why, |why, helper| format!("{why}; {helper}"));
+                    *self.awaited.lock() = Some(why.clone());
                     if Instant::now() >= end {
                         let name = &self.description.system;
                         return Err(Error::Failed(format!(
@@ -308,6 +323,28 @@ impl System for Described {
 
     fn misunderstood(&self) -> Vec<String> {
         self.clients.misunderstood()
+    }
+
+    fn failed_helpers(&self) -> BTreeMap<String, String> {
+        let Ok(env) = self.deployment.env() else {
+            return BTreeMap::new();
+        };
+        let on_any_node = |name: &String| {
+            env.nodes().iter().find_map(|node| {
+                let failure = helpers::failure(node.dir(), name, self.answers_within())?;
+                Some((name.clone(), format!("{}: {failure}", node.id())))
+            })
+        };
+        self.description
+            .server
+            .helpers
+            .keys()
+            .filter_map(on_any_node)
+            .collect()
+    }
+
+    fn awaited(&self) -> Option<String> {
+        self.awaited.lock().clone()
     }
 
     fn clients_are_programs(&self) -> bool {

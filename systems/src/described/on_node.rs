@@ -6,7 +6,7 @@ use super::description::{Addresses, Of, User};
 use super::programs::{beside, find, search_path};
 use super::template::{Name, Names, Template};
 use crate::maelstrom;
-use crate::{Error, Result, data_folder};
+use crate::{Error, Result, data_folder, last_words};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,19 +14,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use testbed::{Environment, Node, NodeId, ProcessState, Program};
-use text::shell::quoted;
 
 /// Of one command that prepares a node.
 const PREPARE_LIMIT: Duration = Duration::from_secs(60);
 
 /// For how long counters that a server tells are taken as they were.
 const RECENT: Duration = Duration::from_secs(1);
-
-/// Sees to it that a helper ends with the server, whatever ends that.
-const TIED: &str = "setpriv --pdeathsig KILL --";
-
-/// Runs a helper, and a second after it has ended runs it again; unless it was told to end.
-const KEPT: &str = "trap exit TERM; while :; do setpriv --pdeathsig KILL -- \"$@\"; sleep 1; done";
 
 /// Lets the process numbers of a namespace begin at that of the first argument, and gives up the right to do so. What a
 /// killed server wrote down of itself would else name a process of the next start, as both count from 1: PostgreSQL takes
@@ -113,6 +106,20 @@ impl OnNode {
         words.iter().map(|word| self.fill(word, field)).collect()
     }
 
+    /// A command in which files beside the description have their whole path. A file of that name in the node's folder comes
+    /// first, and a file that is named again is meant to be made there: `[cp, a.conf, a.conf]`.
+    fn command(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
+        let mut command: Vec<String> = Vec::new();
+        for word in self.words(words, field)? {
+            let is_installed = command.is_empty() && !word.contains('/');
+            let file = beside(self.deployment.description, &word)
+                .filter(|_| !is_installed && !self.node.dir().join(&word).exists())
+                .filter(|file| !command.iter().any(|earlier| Path::new(earlier) == file));
+            command.push(file.map_or(word, |file| file.display().to_string()));
+        }
+        Ok(command)
+    }
+
     /// Files and commands that a node needs before the first start of its server.
     pub async fn prepare(&self) -> Result<()> {
         let id = self.node.id();
@@ -129,7 +136,7 @@ impl OnNode {
             self.node.write(&path, text.as_bytes()).await?;
         }
         for command in &server.prepare {
-            let words = self.words(command, "server.prepare")?;
+            let words = self.command(command, "server.prepare")?;
             self.run(&words).await?;
         }
         Ok(())
@@ -161,9 +168,12 @@ impl OnNode {
         match String::from_utf8_lossy(&code).trim() {
             "0" => Ok(()),
             code => Err(Error::Failed(format!(
-                "{id}: `{}` ended with {code}; its output is in {}",
+                "{id}: `{}` ended with {code}; its log {} ends:\n{}",
                 words.join(" "),
-                log.display()
+                log.display(),
+                last_words::of(&String::from_utf8_lossy(
+                    &self.node.read(&log, None, last_words::BYTES).await?
+                ))
             ))),
         }
     }
@@ -188,17 +198,8 @@ impl OnNode {
         if !server.helpers.is_empty() {
             let mut script = String::new();
             for (name, command) in &server.helpers {
-                let words = self.words(command, "server.helpers")?;
-                let words = words
-                    .iter()
-                    .map(|word| quoted(word))
-                    .collect::<Vec<_>>()
-                    .join(" ");
-                let log = quoted(&log(name).display().to_string());
-                script += &format!(
-                    "{TIED} /bin/sh -c '{KEPT}' {} {words} >> {log} 2>&1 &\n",
-                    quoted(name)
-                );
+                let words = self.command(command, "server.helpers")?;
+                script += &super::helpers::keep(self.node.dir(), name, &words);
             }
             script += r#"exec "$0" "$@""#;
             let shell = ["-c".to_owned(), script, path.display().to_string()];

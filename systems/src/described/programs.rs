@@ -1,8 +1,9 @@
 //! Where the programs of a description are on this machine.
 
-use super::description::{Description, Nothing};
+use super::description::{Description, Nothing, Settings};
 use super::template::Template;
 use crate::{Error, Result};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Where programs are looked for beside the folders of `PATH`, which ordinary users often have without these.
@@ -14,15 +15,71 @@ pub fn program(description: &Description) -> Result<PathBuf> {
     let word =
         word.map_err(|error| Error::Setting(format!("server.start: the program: {error}")))?;
     let found = find(&word, &description.folder, &description.server.paths);
-    found.ok_or_else(|| {
-        let package = description.package.as_ref();
-        let remedy = package.map(|package| format!("; on Debian: apt-get install {package}"));
-        Error::Failed(format!(
-            "{}: its program `{word}` is not installed{}",
-            description.system,
-            remedy.unwrap_or_default()
-        ))
-    })
+    found.ok_or_else(|| not_installed(description, &word))
+}
+
+fn not_installed(description: &Description, word: &str) -> Error {
+    let package = description.package.as_ref();
+    let remedy = package.map(|package| format!("; on Debian: apt-get install {package}"));
+    Error::Failed(format!(
+        "{}: its program `{word}` is not installed{}",
+        description.system,
+        remedy.unwrap_or_default()
+    ))
+}
+
+/// All commands of a description, with those of their words that are the same on every node and whether each is the program.
+fn words(description: &Description, settings: &BTreeMap<String, String>) -> Vec<(bool, String)> {
+    let server = &description.server;
+    let client = description.client.iter().map(|client| &client.program);
+    let commands = [&server.start, &server.version]
+        .into_iter()
+        .chain(&server.prepare)
+        .chain(server.helpers.values())
+        .chain(client);
+    let words = commands.flat_map(|command| command.iter().enumerate());
+    words
+        .filter_map(|(at, word)| Some((at == 0, word.fill(&Settings(settings)).ok()?)))
+        .collect()
+}
+
+/// The store itself, if all programs and Java archives are there that a description runs: that Java is says nothing.
+pub fn installed(description: &Description) -> Result<PathBuf> {
+    let mut store = program(description)?;
+    for (is_program, word) in words(description, &BTreeMap::new()) {
+        for part in word
+            .split(':')
+            .filter(|part| is_program || part.ends_with(".jar"))
+        {
+            let found = find(part, &description.folder, &description.server.paths);
+            let found = found.ok_or_else(|| not_installed(description, part))?;
+            if !is_program {
+                store = found;
+            }
+        }
+    }
+    Ok(store)
+}
+
+/// The programs and files that the commands of a description name, as paths that begin at its folder or at the root.
+pub fn named_files(
+    description: &Description,
+    settings: &BTreeMap<String, String>,
+) -> BTreeSet<PathBuf> {
+    let mut files = BTreeSet::new();
+    for (is_program, word) in words(description, settings) {
+        if is_program && !word.contains('/') {
+            files.extend(find(&word, &description.folder, &description.server.paths));
+            continue;
+        }
+        let parts = word.split([':', '=', ' ']).chain([word.as_str()]);
+        let is_file = |part: &&str| match part.starts_with('/') {
+            true => Path::new(part).is_file(),
+            false => beside(description, part).is_some(),
+        };
+        files.extend(parts.filter(is_file).map(PathBuf::from));
+    }
+    files
 }
 
 /// A file beside the description that a word of a command names: there, `server.py` stands for it.
@@ -64,6 +121,9 @@ pub fn version(description: &Description, program: &Path) -> Option<String> {
         true => program.to_owned(),
         false => find(first, &description.folder, &description.server.paths)?,
     };
+    let args = args
+        .iter()
+        .map(|word| beside(description, word).unwrap_or_else(|| word.into()));
     let output = std::process::Command::new(path).args(args).output().ok()?;
     let text = String::from_utf8_lossy(&output.stdout);
     text.lines()

@@ -51,7 +51,7 @@ pub fn installed() -> Vec<(&'static str, Result<PathBuf>)> {
     all.map(|description| {
         (
             description.system.as_str(),
-            super::programs::program(description),
+            super::programs::installed(description),
         )
     })
     .collect()

@@ -86,3 +86,25 @@ fn a_source_file_that_is_missing_is_named_with_the_folder_where_it_should_be() {
     std::fs::write(folder.path().join("stroe.sh"), "").unwrap();
     by_name(&path.display().to_string(), Options::default()).unwrap();
 }
+
+#[test]
+fn a_store_is_installed_only_with_all_that_it_runs() {
+    let installed = |server: &str| {
+        let text = format!("{HEAD}operations: {{read: {{get: /}}}}").replace("start: [a]", server);
+        programs::installed(&Description::parse(&text, "my.yaml").unwrap())
+    };
+    installed("start: [sh]").unwrap();
+    for (server, missing) in [
+        (
+            "start: [sh, -cp, '/etc:/nowhere/a.jar']",
+            "`/nowhere/a.jar`",
+        ),
+        (
+            "start: [sh], helpers: {b: [no-such-helper]}",
+            "`no-such-helper`",
+        ),
+    ] {
+        let error = installed(server).unwrap_err().to_string();
+        assert!(error.contains(missing), "{error}");
+    }
+}

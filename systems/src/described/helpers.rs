@@ -1,0 +1,84 @@
+//! Programs beside a server: how they are kept running, and how it is seen that one can't run.
+
+use crate::last_words;
+use std::path::Path;
+use std::time::Duration;
+use text::shell::{command, quoted};
+
+/// Sees to it that a helper ends with the server, whatever ends that.
+const TIED: &str = "setpriv --pdeathsig KILL --";
+
+/// Runs a helper, and a second after it has ended runs it again; unless it was told to end. Each start gets a line in the file
+/// `$0`: the machine's uptime, and when it has ended the uptime again and its exit code.
+const KEPT: &str = r#"trap exit TERM; while :; do
+read now rest < /proc/uptime; printf "\n%s" $now >> "$0"
+setpriv --pdeathsig KILL -- "$@"; code=$?
+read now rest < /proc/uptime; printf " %s %s" $now $code >> "$0"
+sleep 1; done"#;
+
+/// A helper that fails so often in a row, soon after its start, can't run.
+const FAILURES: usize = 3;
+
+/// The line of a shell that keeps a helper running on the node with this folder.
+pub fn keep(dir: &Path, name: &str, words: &[String]) -> String {
+    let file = |kind| quoted(&dir.join(format!("{name}.{kind}")).display().to_string());
+    let words = command(words.iter().map(String::as_str));
+    format!(
+        "{TIED} /bin/sh -c '{KEPT}' {} {words} >> {} 2>&1 &\n",
+        file("starts"),
+        file("log")
+    )
+}
+
+/// That it can't run, with its last words. One that has lived for longer than `start` had started well.
+pub fn failure(dir: &Path, name: &str, start: Duration) -> Option<String> {
+    let starts = std::fs::read_to_string(dir.join(format!("{name}.starts"))).ok()?;
+    let now = *numbers(&std::fs::read_to_string("/proc/uptime").ok()?).first()?;
+    let code = failing(&starts, now, start.as_secs_f64())?;
+    let log = dir.join(format!("{name}.log"));
+    let said = last_words::of(&String::from_utf8_lossy(&std::fs::read(&log).ok()?));
+    let said = match said.is_empty() {
+        true => "is empty".to_owned(),
+        false => format!("ends:\n{said}"),
+    };
+    Some(format!(
+        "the helper `{name}` keeps ending with code {code}; its log {} {said}",
+        log.display()
+    ))
+}
+
+fn numbers(line: &str) -> Vec<f64> {
+    line.split(' ')
+        .filter_map(|word| word.parse().ok())
+        .collect()
+}
+
+/// Its last exit code, if its last starts all failed and it has not outlived them since.
+fn failing(starts: &str, now: f64, start: f64) -> Option<f64> {
+    let lives = || starts.lines().rev().map(numbers);
+    let ended = lives().filter_map(|life| <[f64; 3]>::try_from(life).ok());
+    let failed: Vec<_> = ended
+        .take(FAILURES)
+        .filter(|[from, to, code]| *code != 0.0 && to - from < start)
+        .collect();
+    let shortest = failed
+        .iter()
+        .map(|[from, to, _]| to - from)
+        .reduce(f64::min)?;
+    let runs = matches!(lives().next()?[..], [since] if now - since > 2.0 * shortest + 1.0);
+    (failed.len() == FAILURES && !runs).then_some(failed[0][2])
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_helper_fails_if_it_keeps_ending_badly_and_has_not_recovered() {
+        let at = |starts, now| super::failing(starts, now, 15.0);
+        assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 7", 3.5), Some(7.0));
+        assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 4.1), Some(2.0));
+        // It had waited for its server; it does its work once a second; faults ended it.
+        assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 9.0), None);
+        assert_eq!(at("\n1 1.1 0\n2 2.1 0\n3 3.1 0", 3.5), None);
+        assert_eq!(at("\n1 30 1\n31 60 1\n61 90 1\n91", 92.0), None);
+    }
+}
