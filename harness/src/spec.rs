@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use text::yaml::Document;
 
+pub mod files;
+pub mod repeat;
 mod scalars;
 pub mod stored;
 
@@ -165,7 +167,11 @@ impl Default for Spec {
 impl Spec {
     /// Reads a spec; errors name the file, line and column.
     pub fn read(path: &Path) -> Result<Self> {
-        Self::parse(&settings(path)?, &path.display().to_string())
+        let text = settings(path)?;
+        match repeat::Repeat::of(&text, path) {
+            Some(repeat) => Ok(repeat.spec),
+            None => Self::parse(&text, &path.display().to_string()),
+        }
     }
 
     /// Parses a spec that came from `origin`.

@@ -690,3 +690,58 @@ fn a_run_that_was_cut_short_is_measured_up_to_there() {
     same.complete_marks();
     assert_eq!(same.marks, whole.marks);
 }
+
+#[test]
+fn a_loss_is_told_by_its_span_however_long_the_client_had_stood_still() {
+    let mut recorded = specimen::recorded();
+    let ledger = &mut recorded.ledgers[0];
+    (ledger.lost, ledger.lost_seconds, ledger.lost_span_seconds) = (4, 80.0, 0.7);
+    let said = measure(&recorded).rpo.sentence();
+    assert!(said.contains("lost, written within 0.700 s"), "{said}");
+}
+
+#[test]
+fn catching_up_is_not_measured_where_servers_do_not_say_how_far_they_are() {
+    for commit in [None, Some(5)] {
+        let mut recorded = specimen::recorded();
+        for sample in &mut recorded.samples {
+            (sample.status.commit, sample.status.applied) = (commit, None);
+        }
+        assert_eq!(measure(&recorded).rto.all.rejoin.p50(), None);
+    }
+}
+
+#[test]
+fn a_store_that_can_t_be_probed_has_a_verdict_and_no_recovery_time() {
+    let mut recorded = specimen::recorded();
+    recorded.probes.clear();
+    recorded.run.unprobed = true;
+    let results = measure(&recorded);
+    assert_eq!(results.valid, Validity::Valid);
+    assert_eq!(results.rto.all.first_success.p50(), None);
+    assert_eq!(results.rto.all.censored, 0);
+}
+
+#[test]
+fn bytes_of_metrics_have_the_units_of_all_other_sizes() {
+    use results::metrics::{Unit, value};
+    assert_eq!(value(3_145_728.0, Unit::Bytes), "3.0 MiB");
+    assert_eq!(value(-2_048.0, Unit::Bytes), "-2.0 KiB");
+}
+
+#[test]
+fn service_is_back_when_the_only_server_that_serves_is() {
+    let mut recorded = specimen::recorded();
+    for probe in &mut recorded.probes {
+        probe.ok &= probe.node == "n1";
+    }
+    let results = measure(&recorded);
+    let kill = &results.faults[0];
+    let down = kill.heal_ms.unwrap() - kill.effective_ms.unwrap();
+    let rto = rto(&results, 1);
+    near(
+        rto.first_success_new_ms,
+        down + rto.reconnect_new_ms.unwrap(),
+        1.0,
+    );
+}

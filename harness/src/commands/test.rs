@@ -131,11 +131,18 @@ pub fn run(args: &Test) -> Result<u8> {
     let check = |spec: &Spec| prepare::check(spec.clone(), args.binary.clone());
     let checked =
         check(&spec).map_err(|failure| args.placed(failure, |spec| check(spec).map(drop)))?;
+    let tell_differences = || {
+        if let Some(path) = &args.spec {
+            crate::spec::repeat::tell_differences(path, &checked);
+        }
+    };
     if args.plan {
+        tell_differences();
         session::choose(&checked)?;
         return print_plan(args, &checked);
     }
     session::within(&checked, args.output.quiet, async |session| {
+        tell_differences();
         let first_seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut worst = Validity::Valid;
         for number in 0..args.count {

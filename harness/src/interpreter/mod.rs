@@ -41,6 +41,8 @@ pub struct Interpreter {
     clock: Clock,
     workers: Vec<worker::Handle>,
     completions: mpsc::UnboundedReceiver<worker::Completion>,
+    /// For workers that are added.
+    sender: mpsc::UnboundedSender<worker::Completion>,
     notes: mpsc::UnboundedReceiver<NemesisNote>,
     /// The process that each worker runs now.
     processes: Vec<ProcessId>,
@@ -86,11 +88,31 @@ impl Interpreter {
             open: vec![None; workers.len()],
             workers,
             completions,
+            sender,
             notes,
             processes,
             in_flight: 0,
             counts: watch::Sender::default(),
         }
+    }
+
+    /// Adds workers, between two generators. A process's number tells its worker, so all go on as new processes; returns the
+    /// first of them.
+    pub fn add(&mut self, clients: Vec<Box<dyn Client>>, deadline: Duration) -> u64 {
+        let mut free: Vec<usize> = self.free.iter().map(|free| self.thread(*free)).collect();
+        for client in clients {
+            let (thread, sender) = (self.workers.len(), self.sender.clone());
+            self.workers
+                .push(worker::spawn(thread, client, self.clock, deadline, sender));
+            self.open.push(None);
+            free.push(thread);
+        }
+        let threads = self.workers.len() as u64;
+        let unused = self.processes.iter().map(|process| process.0 + 1).max();
+        let first = unused.unwrap_or_default().next_multiple_of(threads);
+        self.processes = (first..first + threads).map(ProcessId).collect();
+        self.free = free.iter().map(|thread| self.processes[*thread]).collect();
+        first
     }
 
     /// Follows the counts as they grow.

@@ -28,6 +28,8 @@ const CRASHES: &str = "crashes";
 const LOG_PATTERNS: &str = "log-patterns";
 /// Whether clients understood what they were told; only there where they did not.
 const CLIENTS: &str = "clients";
+/// Whether the programs beside the servers ran; only there where they did not.
+const HELPERS: &str = "helpers";
 
 /// What a log's name ends with.
 const LOGS: [&str; 3] = ["log", "out", "err"];
@@ -94,18 +96,18 @@ pub fn judge(
     let exits = exits(faults);
     let expected = |name: &str| run.expected_checks.iter().any(|check| check == name);
     let mut verdicts = BTreeMap::new();
-    if !run.misunderstood.is_empty() {
-        verdicts.insert(
-            CLIENTS.to_owned(),
-            Verdict::unknown(run.misunderstood.join("; ")),
-        );
+    let helpers = Vec::from_iter(run.failed_helpers.values().cloned());
+    for (name, doubts) in [(CLIENTS, &run.misunderstood), (HELPERS, &helpers)] {
+        if !doubts.is_empty() {
+            verdicts.insert(name.to_owned(), Verdict::unknown(doubts.join("; ")));
+        }
     }
     if expected(CRASHES) || !exits.is_empty() {
         let verdict = crashes::judge(&exits, &windows, run.nodes.len());
         verdicts.insert(CRASHES.to_owned(), verdict);
     }
     if expected(LOG_PATTERNS) {
-        let mut verdict = logs(folder, &run.nodes);
+        let mut verdict = logs(folder, run);
         if verdict.valid == Validity::Valid && !run.missing_logs.is_empty() {
             verdict = Verdict::unknown(format!(
                 "not brought from their machines: {}",
@@ -122,7 +124,13 @@ pub fn judge(
             recovery: usual.recovery.max(answers),
             ..usual
         };
-        let verdict = judge.judge(&attempts, &windows);
+        let mut verdict = judge.judge(&attempts, &windows);
+        if verdict.valid == Validity::Invalid
+            && let Some(helper) = helpers.first()
+        {
+            // A store of which a part never ran can't be blamed for not serving.
+            verdict = Verdict::unknown(format!("{}; but {helper}", verdict.reason));
+        }
         verdicts.insert(AVAILABILITY.to_owned(), verdict);
     }
     verdicts
@@ -161,13 +169,18 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
     probes.chain(operations).collect()
 }
 
-fn logs(folder: &Folder, nodes: &[String]) -> Verdict {
+fn logs(folder: &Folder, run: &Run) -> Verdict {
+    // How a helper fails to start is told by its own check, and is no crash of the store.
+    let is_judged = |log: &&PathBuf| {
+        !run.failed_helpers
+            .contains_key(&*log.file_stem().unwrap_or_default().to_string_lossy())
+    };
     let patterns = LogPatterns::standard();
     let mut search = patterns.search();
-    for node in nodes {
+    for node in &run.nodes {
         let place = folder.path().join("nodes").join(node);
         let read = files(&place).and_then(|files| {
-            files.iter().try_for_each(|path| {
+            files.iter().filter(is_judged).try_for_each(|path| {
                 let name = path.strip_prefix(folder.path()).unwrap_or(path);
                 let log = BufReader::new(File::open(path)?);
                 search.read(node, &name.display().to_string(), log)

@@ -4,7 +4,7 @@
 use super::background::Writers;
 use super::faults::{self, ActiveFaults};
 use super::watchers::Watchers;
-use super::{online::Online, prefill, prepare::Prepared};
+use super::{online::Online, prefill, prepare::Prepared, ready};
 use crate::exit::{Failure, Result};
 use crate::interpreter::{Clock, Interpreter, NemesisNote, Recorder};
 use crate::interrupt::Interrupt;
@@ -17,7 +17,7 @@ use results::Folder;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
-use workloads::generator::{Stagger, TimeLimit};
+use workloads::generator::{EveryServer, Stagger, TimeLimit};
 
 /// Bound of the final reads: each is tried again until it succeeds.
 const FINALE: Duration = Duration::from_secs(60);
@@ -224,12 +224,14 @@ impl<'a> Underway<'a> {
             .phase("quiet", &format!("{} without faults", spec.quiet));
         self.remarks = remarks(summary);
         if self.prepared.environment.is_some()
-            && let Err(error) = self.prepared.system.ready(RETURN).await
+            && let Err(error) = ready::wait(self.prepared.system.as_ref(), RETURN, |why| {
+                self.progress.note(why)
+            })
+            .await
         {
             // The store's failure, not ours: what clients see from now on is part of the evidence.
-            self.remarks.push(format!(
-                "the cluster was not whole {RETURN:?} after healing: {error}"
-            ));
+            self.remarks
+                .push(format!("the cluster was not whole after healing: {error}"));
         }
         if spec.fail_fast && *self.violation.borrow() {
             let early = "the load ended at the first violation (fail-fast)";
@@ -249,11 +251,37 @@ impl<'a> Underway<'a> {
             tokio::time::sleep(FINALE).await;
             stop.send_replace(true);
         });
-        let mut finale = self.prepared.workload.finale(self.prepared.seed);
+        let Prepared {
+            spec,
+            system,
+            workload,
+            seed,
+            ..
+        } = self.prepared;
+        let mut nodes = self.prepared.nodes();
+        if system.servers().is_none() {
+            nodes.truncate(1);
+        }
+        let mut more = Vec::new();
+        for node in nodes.iter().skip(spec.clients) {
+            more.push(system.connect(node).await?);
+        }
+        if !more.is_empty() {
+            self.stored.run.final_readers_from = Some(self.interpreter.add(more, spec.deadline.0));
+        }
+        let threads = spec.clients.max(nodes.len()) as u64;
+        let mut finale = EveryServer::new(workload.finale(*seed), nodes.len(), threads);
         self.interpreter
-            .run(finale.as_mut(), &mut self.recorder, &mut stopped)
+            .run(&mut finale, &mut self.recorder, &mut stopped)
             .await?;
         bound.abort();
+        let unheard: Vec<&str> = finale.unheard().map(|at| nodes[at].as_str()).collect();
+        if !unheard.is_empty() {
+            self.stored.run.not_exercised.push(format!(
+                "Final reads: not all were answered by {}, so what is only there counts as lost.",
+                unheard.join(", ")
+            ));
+        }
         Ok(())
     }
 
@@ -265,6 +293,11 @@ impl<'a> Underway<'a> {
         if let Some(online) = self.online {
             let verdicts = tokio::task::spawn_blocking(|| online.finish()).await;
             self.remarks.extend(gave_up(verdicts));
+        }
+        if self.stored.run.unprobed {
+            let why = "no probes were sent, since the system declares no operation that they can use: availability and \
+                       recovery times are not measured";
+            self.remarks.push(why.into());
         }
         self.remarks.extend(gaps(self.prepared, self.clock));
         for remark in &self.remarks {

@@ -14,6 +14,7 @@ pub mod online;
 pub mod prefill;
 pub mod prepare;
 pub mod program;
+pub mod ready;
 pub mod session;
 pub mod vagrant;
 mod warm;
@@ -24,7 +25,7 @@ pub mod workload;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::spec::stored::Stored;
+use crate::spec::{files, stored::Stored};
 use anyhow::Context;
 use judge::Judged;
 use prepare::Prepared;
@@ -60,7 +61,7 @@ pub async fn test(
         }
     };
     let recording = async {
-        deploy(&prepared, &processes).await?;
+        deploy(&prepared, &processes, progress).await?;
         let (prepared, folder) = (&prepared, &folder);
         let mut remarks = load::run(
             prepared,
@@ -82,6 +83,7 @@ pub async fn test(
     let missing = collect(&prepared, &folder).await;
     stored.run.data_bytes = data_bytes(&prepared).await;
     stored.run.misunderstood = prepared.system.misunderstood();
+    stored.run.failed_helpers = prepared.system.failed_helpers();
     describe_machines(&prepared, &mut stored).await;
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);
@@ -114,12 +116,13 @@ async fn begin(
 ) -> Result<(Stored, Arc<nemesis::ProcessJournal>)> {
     let mut stored = prepared.stored(folder)?;
     describe_machines(prepared, &mut stored).await;
-    folder.write_spec(&stored.yaml()?)?;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
         // What it said is part of what was tested.
         let copy = folder.path().join("system.yaml");
         std::fs::write(copy, &description.text).context("keep the system's description")?;
+        stored.files = files::keep(description, &prepared.spec, folder.path())?;
     }
+    folder.write_spec(&stored.yaml()?)?;
     progress.phase(
         "deploy",
         &format!(
@@ -147,7 +150,11 @@ async fn describe_machines(prepared: &Prepared, stored: &mut Stored) {
     }
 }
 
-async fn deploy(prepared: &Prepared, processes: &nemesis::ProcessJournal) -> Result<()> {
+async fn deploy(
+    prepared: &Prepared,
+    processes: &nemesis::ProcessJournal,
+    progress: &Progress,
+) -> Result<()> {
     let Some(environment) = &prepared.environment else {
         return Ok(());
     };
@@ -157,7 +164,7 @@ async fn deploy(prepared: &Prepared, processes: &nemesis::ProcessJournal) -> Res
             processes.started(&servers.start(node.id()).await?)?;
         }
     }
-    Ok(prepared.system.ready(READY).await?)
+    Ok(ready::wait(prepared.system.as_ref(), READY, |why| progress.note(why)).await?)
 }
 
 /// Copies the servers' logs into the run folder, unless they were written there. A log that is missing is worth

@@ -22,14 +22,18 @@ const PAUSE: Duration = Duration::from_millis(50);
 const PATIENCE: Duration = Duration::from_secs(20);
 const PATIENCE_PER_MIB: Duration = Duration::from_secs(2);
 
+/// Whether a system takes such values.
+pub(super) fn is_possible(system: &dyn systems::System) -> bool {
+    system.supports(&Op::Write {
+        key: Key::Int(FILLING),
+        value: Value::Text(filler(0, VALUE as usize).into()),
+    })
+}
+
 /// Writes about so many bytes. Why it was less, if it was.
 pub async fn run(prepared: &Prepared, bytes: u64) -> Result<Option<String>> {
     let count = bytes.div_ceil(VALUE);
-    let probe = Op::Write {
-        key: Key::Int(FILLING),
-        value: Value::Text(filler(0, VALUE as usize).into()),
-    };
-    if !prepared.system.supports(&probe) {
+    if !is_possible(prepared.system.as_ref()) {
         return Ok(Some(
             "left out, since this system can't be told to write texts".into(),
         ));

@@ -1,10 +1,11 @@
 //! Everything that can be refused is refused here, by name, before anything is started.
 
-use super::{evidence, machine, machines, program, workload};
+use super::{evidence, machine, machines, prefill, program, workload};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::stored::{BOOTS, SOURCES, Stored};
 use crate::spec::{Setting, Size, Span, Spec};
+use crate::watch::requests::Requests;
 use futures::future::try_join_all;
 use nemesis::schedule::Schedule;
 use nemesis::{Kind, Plan, Surroundings};
@@ -33,6 +34,8 @@ pub struct Prepared {
     pub system: Arc<dyn System>,
     pub workload: Box<dyn Workload>,
     pub plan: Plan,
+    /// What probes ask, if the system has anything for them.
+    pub probes: Option<Requests>,
     /// Absent for a system without servers.
     pub environment: Option<Arc<dyn Environment>>,
     pub choice: Choice,
@@ -144,6 +147,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     nemesis::check_at(&kinds, &place, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
     plan(&spec, &kinds, 0)?;
+    check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {
         machines::check(wanted, &spec)?;
     }
@@ -155,6 +159,32 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         missing,
         binary,
     })
+}
+
+/// Tries the settings that faults bring, in their order, on systems that never run.
+fn check_scheduled_settings(
+    spec: &Spec,
+    system: impl Fn(&Spec) -> Result<Arc<dyn System>>,
+) -> Result<()> {
+    let mut then = spec.clone();
+    for (number, fault) in (1..)
+        .zip(&spec.schedule)
+        .filter(|(_, fault)| !fault.settings.is_empty())
+    {
+        let refused = |why: String| {
+            Failure::usage(format!("schedule: fault {number} ({}): {why}", fault.kind))
+        };
+        let changed = fault.settings.clone().into_iter();
+        then.settings
+            .extend(changed.map(|(name, value)| (name, Setting(value))));
+        let system = system(&then).map_err(|why| refused(why.to_string()))?;
+        if let Some(servers) = system.servers() {
+            servers
+                .set(&fault.settings)
+                .map_err(|why| refused(why.to_string()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Why a follower can't be left behind by so few writes, if it can't.
@@ -193,9 +223,10 @@ fn place(spec: &Spec, wanted: Wanted) -> Surroundings {
 /// The plan of faults: the spec's own, or that of the seed. One that can't be followed is refused.
 pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     if !spec.schedule.is_empty() {
-        let plan = Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule);
+        let mut plan = Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule);
         plan.check()
             .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
+        plan.normalize();
         return Ok(plan);
     }
     let schedule = Schedule::new(spec.nodes, spec.time.0, kinds);
@@ -221,7 +252,7 @@ impl Checked {
         progress: &Progress,
     ) -> Result<Prepared> {
         let Checked {
-            spec,
+            mut spec,
             system,
             mut kinds,
             any_faults,
@@ -251,8 +282,17 @@ impl Checked {
                 spec.min_ops
             ));
         }
+        for change in Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
+            progress.note(&change);
+        }
+        if !prefill::is_possible(system.as_ref()) && spec.background.take().is_some() {
+            progress.note("background: left out, since this system can't be told to write texts");
+        }
         let plan = plan(&spec, &kinds, seed)?;
         let workload = workload::by_names(&spec.workloads)?;
+        // With a workload of its own: that of the run remembers what it has made.
+        let load = workloads::simulate::operations(workload::by_names(&spec.workloads)?.as_ref());
+        let probes = Requests::choose(|op| system.supports(op), &load);
         let environment = match system.servers().is_some() {
             true => Some(environment(&choice, &spec, dir, binary.path(), progress).await?),
             false => None,
@@ -290,6 +330,7 @@ impl Checked {
             system,
             workload,
             plan,
+            probes,
             environment,
             choice,
             binary,
@@ -326,10 +367,16 @@ impl Binary {
     /// What a command line that repeats something must add.
     fn flag(&self) -> String {
         match self {
-            Binary::Named(path) => format!(" --binary {}", path.display()),
+            Binary::Named(path) => format!(" --binary {}", from_anywhere(path)),
             Binary::Carried | Binary::Beside(_) => String::new(),
         }
     }
+}
+
+/// A path as a word of a command that works in any folder.
+fn from_anywhere(path: &Path) -> String {
+    let whole = std::path::absolute(path).ok();
+    text::shell::quoted(&whole.as_deref().unwrap_or(path).display().to_string())
 }
 
 async fn environment(
@@ -407,7 +454,7 @@ impl Prepared {
             started: jiff::Timestamp::now().to_string(),
             repeat: format!(
                 "shakedown test {} --seed {}{}",
-                folder.spec().display(),
+                from_anywhere(&folder.spec()),
                 self.seed,
                 self.binary.flag()
             ),
@@ -429,6 +476,9 @@ impl Prepared {
             faults_asked: self.plan.faults.len() as u32,
             operations_floor: spec.min_ops,
             clients: spec.clients as u64,
+            final_readers_from: None,
+            failed_helpers: BTreeMap::new(),
+            unprobed: self.probes.is_none(),
         };
         // Each kind of connection has its own schedule over all nodes; a lane is one of them.
         let method = Method {
@@ -440,6 +490,12 @@ impl Prepared {
         Ok(Stored {
             spec,
             argv,
+            started_in: std::env::current_dir()
+                .unwrap_or_default()
+                .display()
+                .to_string()
+                .into(),
+            files: Vec::new(),
             host,
             run,
             method,

@@ -23,14 +23,17 @@ impl Watchers {
         let (observations, received) = mpsc::unbounded_channel();
         let mut tasks = tokio::task::JoinSet::new();
         let (system, nodes) = (prepared.system.clone(), prepared.nodes());
-        let prober = Prober {
-            system: system.clone(),
-            nodes,
-            clock,
-            every: prepared.spec.probe_every.0,
-            observations: observations.clone(),
-        };
-        tasks.spawn(prober.run(stopped.clone()));
+        if let Some(requests) = prepared.probes {
+            let prober = Prober {
+                requests,
+                system: system.clone(),
+                nodes,
+                clock,
+                every: prepared.spec.probe_every.0,
+                observations: observations.clone(),
+            };
+            tasks.spawn(prober.run(stopped.clone()));
+        }
         if let Some(environment) = &prepared.environment {
             let every = prepared.spec.status_every.0;
             tasks.spawn(status::run(

@@ -1,9 +1,9 @@
 //! The workloads of a run, by the names in its spec.
 
 use crate::exit::{Failure, Result};
-use checker::{Checker, History};
+use checker::{Checker, History, Key, store::BLOCK};
 use systems::System;
-use workloads::Workload;
+use workloads::{Workload, keys::LEDGER};
 
 /// All named workloads as one.
 pub fn by_names(names: &[String]) -> Result<Box<dyn Workload>> {
@@ -67,7 +67,9 @@ pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerFigure
         return Vec::new();
     }
     let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
-    let figures = ledger.judge(history).figures;
+    // Other workloads append to lists too, and their own checks tell of those.
+    let own = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
+    let figures = ledger.only(own).judge(history).figures;
     vec![results::LedgerFigures {
         name: "ledger".into(),
         acknowledged: figures.acknowledged,

@@ -5,6 +5,7 @@ use crate::spec::Spec;
 use results::{Folder, Marks, Method, Run};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// The boots of the machines that the nodes are on, each once, with blanks between them.
 pub const BOOTS: &str = "boots";
@@ -16,6 +17,12 @@ pub struct Stored {
     pub spec: Spec,
     /// The command line as it was given.
     pub argv: Vec<String>,
+    /// Where relative paths in `spec` begin; empty in runs of earlier versions.
+    #[serde(default)]
+    pub started_in: PathBuf,
+    /// What a described system consisted of; its description first, if that is a file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<super::files::UsedFile>,
     /// What was found of the place: the environment and why it was chosen, [`BOOTS`], [`SOURCES`].
     pub host: BTreeMap<String, String>,
     pub run: Run,

@@ -4,6 +4,7 @@
 
 pub mod probes;
 pub mod recent;
+pub mod requests;
 pub mod status;
 
 use results::observe::{Probe, Sample};

@@ -10,29 +10,27 @@
 //! request at a time: probes that come due behind a stalled one wait for it and are sent when it ends,
 //! as a client library's queue would; after [`PATIENCE_KEPT`] the connection is given up.
 
-use super::Observation;
+use super::{Observation, requests::Requests};
 use crate::interpreter::Clock;
-use checker::{Key, Op, Outcome, Value};
+use checker::{Op, Outcome};
 use results::observe::{Connection, Probe};
 use std::sync::Arc;
 use std::time::Duration;
 use systems::{Client, System};
 use testbed::NodeId;
 use tokio::sync::{mpsc, watch};
-use workloads::keys::PROBES;
 
 /// Limit of a probe on a new connection.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Limit of a request on a kept connection: long enough to see TCP recover from a cut of a few seconds.
 const PATIENCE_KEPT: Duration = Duration::from_secs(8);
-/// Every so many-th probe of a connection is a read; the others write.
-const READ_EVERY: u64 = 4;
 
 /// What a prober needs; one per run.
 #[derive(Clone)]
 pub struct Prober {
     pub system: Arc<dyn System>,
     pub nodes: Vec<NodeId>,
+    pub requests: Requests,
     pub clock: Clock,
     /// Between two probes of the same kind of connection, over all nodes.
     pub every: Duration,
@@ -61,7 +59,7 @@ impl Prober {
         let mut count = 0;
         while !*stop.borrow() {
             tokio::time::sleep_until(self.clock.instant(intended)).await;
-            let op = op(position, count);
+            let op = self.requests.op(position, count);
             self.probe(
                 client.as_mut(),
                 &node,
@@ -85,7 +83,9 @@ impl Prober {
         while !*stop.borrow() {
             tokio::time::sleep_until(self.clock.instant(intended)).await;
             let position = (count % self.nodes.len() as u64) as usize;
-            let op = op(self.nodes.len() + position, count / self.nodes.len() as u64);
+            let op = self
+                .requests
+                .op(self.nodes.len() + position, count / self.nodes.len() as u64);
             let node = self.nodes[position].clone();
             let prober = self.clone();
             flying.spawn(async move {
@@ -141,17 +141,5 @@ impl Prober {
         };
         // Nobody listens any more only when the run is over.
         let _ = self.observations.send(Observation::Probe(probe));
-    }
-}
-
-fn op(slot: usize, count: u64) -> Op {
-    let key = Key::Int(PROBES + slot as i64);
-    if count % READ_EVERY == READ_EVERY - 1 {
-        Op::Read { key }
-    } else {
-        Op::Write {
-            key,
-            value: Value::Int(count as i64),
-        }
     }
 }

@@ -1,6 +1,7 @@
 //! The `shakedown` program from outside, as its users meet it.
 
 mod archive;
+mod blame;
 mod earlier;
 mod evidence;
 mod gc;

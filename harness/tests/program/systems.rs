@@ -6,7 +6,7 @@ use crate::workplace::Workplace;
 use std::path::Path;
 use std::process::Command;
 
-fn is_installed(program: &str) -> bool {
+pub fn is_installed(program: &str) -> bool {
     let found = Command::new(program).arg("--version").output();
     found.is_ok_and(|output| output.status.success())
 }

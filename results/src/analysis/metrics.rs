@@ -182,11 +182,8 @@ pub fn said(reading: Reading, metric: &str) -> String {
 }
 
 fn bytes(value: f64) -> String {
-    let units = [(1e9, "GB"), (1e6, "MB"), (1e3, "kB")];
-    match units.iter().find(|(size, _)| value.abs() >= *size) {
-        Some((size, unit)) => format!("{:.1} {unit}", value / size),
-        None => format!("{value:.0} B"),
-    }
+    let sign = if value <= -0.5 { "-" } else { "" };
+    format!("{sign}{}", crate::amounts::size(value.abs().round() as u64))
 }
 
 fn operations(results: &Results) -> Option<&Quantiles> {
@@ -360,6 +357,12 @@ pub const ALL: &[Metric] = &[
         Unit::Seconds,
         "time of the last acknowledged write minus that of the last surviving one",
         |r| lost(r, |rpo| rpo.lost_seconds),
+    ),
+    bounded(
+        "rpo.lost_span_seconds",
+        Unit::Seconds,
+        "time from the first lost write to the last",
+        |r| lost(r, |rpo| rpo.span_seconds()),
     ),
     lower(
         "checkpoints.write_amplification",

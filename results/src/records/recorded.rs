@@ -107,6 +107,15 @@ pub struct Run {
     /// How many clients there were at a time; 0 in runs of before. See [`Run::asked`].
     #[serde(default)]
     pub clients: u64,
+    /// Of a run with fewer clients than nodes: the first process of the final reads, which have a client for each node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_readers_from: Option<u64>,
+    /// Helper programs that could not run, by name, with their last words: what was tested is not what was described.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_helpers: BTreeMap<String, String>,
+    /// The system has no operation that a probe could use.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unprobed: bool,
 }
 
 impl Run {
@@ -114,7 +123,10 @@ impl Run {
     /// under a new process number stays with its own.
     pub fn asked(&self, process: u64) -> Option<&str> {
         let nodes = self.nodes.len() as u64;
-        let client = process.checked_rem(self.clients)?;
+        let client = match self.final_readers_from {
+            Some(first) if process >= first => process,
+            _ => process.checked_rem(self.clients)?,
+        };
         let node = self.nodes.get(client.checked_rem(nodes)? as usize)?;
         Some(node)
     }

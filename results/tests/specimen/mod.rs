@@ -205,6 +205,7 @@ fn run() -> Run {
         faults_asked: 5,
         operations_floor: 1_000,
         clients: 10,
+        ..Run::default()
     }
 }
 

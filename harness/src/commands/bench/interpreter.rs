@@ -38,9 +38,9 @@ pub fn run(args: &BenchInterpreter) -> Result<u8> {
     });
     args.output.print_line(&document, || {
         println!(
-            "{rate:.0} operations/s through the interpreter (n {done}, {seconds:.1} s, {clients} null clients, {:.1} MB of \
+            "{rate:.0} operations/s through the interpreter (n {done}, {seconds:.1} s, {clients} null clients, {} of \
              history, {cores} cores)",
-            bytes as f64 / 1e6
+            results::amounts::size(bytes)
         )
     })?;
     Ok(VALID)

@@ -1,8 +1,9 @@
 //! `shakedown system`: for those who describe a store of their own.
 
+mod scratch;
 mod trial;
 
-use crate::exit::{At as _, INVALID, Result, VALID};
+use crate::exit::{At as _, Result, VALID};
 use crate::flags::Output;
 use clap::{Args, Subcommand};
 use std::io::Write;
@@ -49,10 +50,7 @@ pub struct New {
 
 pub fn run(args: &System) -> Result<u8> {
     match &args.action {
-        SystemAction::Try(args) => Ok(match trial::run(args)? {
-            true => VALID,
-            false => INVALID,
-        }),
+        SystemAction::Try(args) => trial::run(args),
         SystemAction::New(args) => {
             let file = args.file.display();
             let mut new = std::fs::File::create_new(&args.file).usage_at(&args.file)?;

@@ -3,10 +3,10 @@
 //! Each operation is performed once and held against the reference store. Then the same is asked of a server that has
 //! lost its majority, all are started again, and what was written must still be there.
 
-use super::Try;
+use super::{Try, scratch::Scratch};
 use crate::commands::say;
-use crate::exit::{Failure, Result};
-use crate::run::session;
+use crate::exit::{Failure, INVALID, Result, VALID};
+use crate::run::{ready, session};
 use crate::spec::Spec;
 use checker::history::jsonl::single;
 use checker::store::{self, Store};
@@ -18,6 +18,7 @@ use systems::registry::Options;
 use systems::{Client, Servers, System};
 use testbed::loopback::Loopback;
 use testbed::{Environment, NodeId, ProcessState, Signal};
+use tokio::signal::unix::{SignalKind, signal};
 use workloads::keys;
 
 const READY: Duration = Duration::from_secs(60);
@@ -31,8 +32,11 @@ const GONE: Duration = Duration::from_secs(5);
 /// Behind all keys that workloads begin with.
 const OFFSET: i64 = 1 << 39;
 
-/// Whether everything was as it should be.
-pub fn run(args: &Try) -> Result<bool> {
+/// For a helper that can't run to show that.
+const HELPERS_FAIL: Duration = Duration::from_secs(4);
+
+/// The exit code.
+pub fn run(args: &Try) -> Result<u8> {
     let mut spec = Spec {
         system: args.system.clone(),
         ..Spec::default()
@@ -50,8 +54,13 @@ pub fn run(args: &Try) -> Result<bool> {
     if !(1..=9).contains(&args.nodes) {
         return Err(Failure::usage("--nodes: 1 to 9 are possible"));
     }
+    let described = systems::registry::described(&args.system)?;
+    let has_helpers = described.is_some_and(|described| !described.server.helpers.is_empty());
     session::runtime()?.block_on(async {
-        let folder = tempfile::tempdir()?;
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut hangup = signal(SignalKind::hangup())?;
+        let folder = Scratch::new()?;
         let mut ops = script();
         ops.retain(|op| system.supports(op));
         let mut trial = Trial {
@@ -65,9 +74,24 @@ pub fn run(args: &Try) -> Result<bool> {
                 fine: true,
             },
         };
-        let tried = trial.attempt().await;
+        let tried = tokio::select! {
+            tried = trial.attempt(has_helpers) => Ok(tried),
+            _ = hangup.recv() => Err(129),
+            _ = interrupt.recv() => Err(130),
+            _ = terminate.recv() => Err(143),
+        };
         let ended = trial.environment.teardown().await;
-        // What the servers said last is in the message; their folder goes.
+        let tried = match tried {
+            Ok(tried) => tried,
+            Err(code) => return Ok(ended.map(|()| code)?),
+        };
+        if tried.is_err() || !trial.report.fine {
+            let kept = format!(
+                "logs and data are in {} until the next try",
+                folder.keep().display()
+            );
+            trial.report.say("logs", &kept);
+        }
         tried?;
         ended?;
         let mut report = trial.report;
@@ -80,7 +104,7 @@ pub fn run(args: &Try) -> Result<bool> {
                 println!("\nAll is as it should be.");
             }
         })?;
-        Ok(report.fine)
+        Ok(if report.fine { VALID } else { INVALID })
     })
 }
 
@@ -95,7 +119,7 @@ struct Trial {
 }
 
 impl Trial {
-    async fn attempt(&mut self) -> Result<()> {
+    async fn attempt(&mut self, has_helpers: bool) -> Result<()> {
         for (name, version) in self.system.versions() {
             self.report.say("version", &format!("{name}: {version}"));
         }
@@ -111,6 +135,13 @@ impl Trial {
         };
         let ready = format!("{count} servers, ready after {took:.1} s; {leads}");
         self.report.say("ready", &ready);
+        if has_helpers {
+            tokio::time::sleep(HELPERS_FAIL).await;
+        }
+        for failure in self.system.failed_helpers().into_values() {
+            self.report.fine = false;
+            self.report.say("helpers", &format!("WRONG: {failure}"));
+        }
 
         let node = self.serving(leader).await?;
         let mut client = self.system.connect(&node).await?;
@@ -166,12 +197,24 @@ impl Trial {
             return Ok(leader);
         }
         let began = Instant::now();
+        let mut told = false;
         if let Some(read) = self.ops.iter().find(|op| op.is_read_only()) {
             while began.elapsed() < READY {
                 for node in self.environment.nodes() {
                     let mut client = self.system.connect(node.id()).await?;
-                    if let Outcome::Ok(_) = client.invoke(read, DEADLINE).await {
-                        return Ok(node.id().clone());
+                    match client.invoke(read, DEADLINE).await {
+                        Outcome::Ok(_) => return Ok(node.id().clone()),
+                        Outcome::Fail(why) | Outcome::Info(why)
+                            if !told && began.elapsed() > HEARD =>
+                        {
+                            told = true;
+                            eprintln!(
+                                "waiting up to {READY:?} for a read to succeed: {}: {}",
+                                node.id(),
+                                text::shown::lines(&why.to_string())
+                            );
+                        }
+                        _ => {}
                     }
                 }
                 tokio::time::sleep(PAUSE).await;
@@ -193,7 +236,7 @@ impl Trial {
                 servers.start(node.id()).await?;
             }
         }
-        Ok(self.system.ready(READY).await?)
+        Ok(ready::wait(self.system.as_ref(), READY, |why| eprintln!("{why}")).await?)
     }
 
     async fn leader(&self) -> Option<NodeId> {

@@ -85,12 +85,15 @@ pub(super) fn gates(
             "lag-installs-snapshot",
             lag_installs_snapshot(recorded, lives),
         ),
-        // Whether somebody watched.
+    ];
+    // Whether somebody watched, where somebody could.
+    let watched = [
         ("probes-recorded", probes_recorded(recorded)),
         ("recovery-observed", recovery_observed(faults)),
     ];
     gates
         .into_iter()
+        .chain(watched.into_iter().filter(|_| !recorded.run.unprobed))
         .map(|(name, gate)| (name.to_owned(), gate))
         .collect()
 }

@@ -56,6 +56,7 @@ impl Observed<'_> {
             Step::Detect => came(rto.detect_ms, &|| self.unnoticed(fault, rto)),
             Step::Elect => came(rto.elect_ms, &|| without_leader(rto)),
             Step::Steady => came(rto.steady_ms, &|| self.unsteady(fault, rto)),
+            Step::Rejoin if rto.rejoin_reason.as_deref() == Some(super::rejoin::UNTOLD) => None,
             Step::Rejoin => came(rto.rejoin_ms, &|| self.away(fault)),
         }
     }
@@ -64,7 +65,9 @@ impl Observed<'_> {
     fn unnoticed(&self, fault: &FaultSummary, rto: &Rto) -> Option<f64> {
         let lasted = fault.heal_ms.zip(fault.effective_ms);
         let lasted = lasted.map_or(rto.window_ms, |(heal, effective)| heal - effective);
-        (!self.told.is_empty()).then_some(lasted.min(rto.window_ms))
+        // Servers that never say who leads don't say that they miss a leader either.
+        let led = self.faults.iter().any(|fault| fault.leader.is_some());
+        (led && !self.told.is_empty()).then_some(lasted.min(rto.window_ms))
     }
 
     /// The last stretch that was looked at began so long after the fault: a later one did not end before the window did.
@@ -99,6 +102,5 @@ impl Observed<'_> {
 /// Where service came back without another leader, none was due.
 fn without_leader(rto: &Rto) -> Option<f64> {
     let detected = rto.detect_ms?;
-    let away = rto.first_success_ms.is_none();
-    away.then_some(rto.window_ms - detected)
+    rto.is_open().then_some(rto.window_ms - detected)
 }

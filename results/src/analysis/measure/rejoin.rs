@@ -8,6 +8,9 @@ use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
 use std::collections::BTreeMap;
 
+/// Why it is not measured at all. Stored results have these words.
+pub(super) const UNTOLD: &str = "no server says how far it has come";
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Rejoin {
     /// This long after the heal began, the slowest of the nodes.
@@ -21,6 +24,10 @@ pub(crate) fn rejoin(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife
     let Some(heal) = fault.heal else {
         return Rejoin::Not("not healed".into());
     };
+    let tells = |sample: &Sample| sample.commit.is_some() && sample.applied.is_some();
+    if !recorded.samples.iter().any(tells) {
+        return Rejoin::Not(UNTOLD.into());
+    }
     let mut slowest = None;
     for node in &fault.targets {
         let until = next_on(lives, fault, node).unwrap_or(recorded.marks.end);
@@ -48,7 +55,7 @@ fn rejoined_at(recorded: &Recorded, node: &str, heal: u64, until: u64) -> Result
         .filter_map(|sample| sample.commit)
         .max();
     let Some(goal) = goal else {
-        return Err("no server says how far it has come".into());
+        return Err(UNTOLD.into());
     };
     told.find(|sample| sample.applied >= Some(goal))
         .map(|sample| sample.time)

@@ -1,7 +1,8 @@
 //! When clients were served again after a fault: the first success, judged from the probes.
 //!
 //! The service is what the nodes that were *not* hit offer (all nodes, when the majority or every node
-//! was hit): that a killed server does not answer is no news. The moment of restoration is when the
+//! was hit): that a killed server does not answer is no news. Where the others never serve, as replicas that
+//! did not take over, it is back when a healed node serves. The moment of restoration is when the
 //! first answer came to a probe that was meant and sent after t0 and that follows a failure caused by
 //! the fault. Where none failed, they may all have waited: then it is when the first of them was answered. Else there was
 //! no outage as far as probes can see: it was shorter than the probe interval.
@@ -42,6 +43,8 @@ impl Class {
 /// The probes that a fault can have met: those of the nodes whose clients were to be served through it.
 pub(crate) struct Watch<'a> {
     probes: Vec<&'a Probe>,
+    /// Those of the other nodes.
+    of_hit: Vec<&'a Probe>,
     fault: &'a FaultLife,
     t0: u64,
     method: &'a Method,
@@ -55,11 +58,13 @@ impl<'a> Watch<'a> {
             .filter(|probe| probe.done >= t0 && probe.intended < fault.window_end)
             .collect();
         let hit = |probe: &&Probe| fault.targets.contains(&probe.node);
+        let mut of_hit = Vec::new();
         if !fault.hit_majority && !probes.iter().all(hit) {
-            probes.retain(|probe| !hit(probe));
+            (of_hit, probes) = probes.into_iter().partition(hit);
         }
         Self {
             probes,
+            of_hit,
             fault,
             t0,
             method: &recorded.method,
@@ -80,12 +85,22 @@ impl<'a> Watch<'a> {
                 .filter(|probe| sent_after(probe, t0) && probe.intended >= broken && probe.ok)
                 .map(|probe| probe.done - t0)
                 .min()
+                .or_else(|| self.served_by_healed(class))
                 .filter(|after| *after <= fault.window_end - t0)
                 .map_or(
                     Restoration::Censored(fault.window_end - t0),
                     Restoration::After,
                 ),
         }
+    }
+
+    fn served_by_healed(&self, class: Class) -> Option<u64> {
+        let heal = self.fault.heal?;
+        let served = self
+            .of_hit
+            .iter()
+            .filter(|probe| class.holds(probe) && probe.ok && sent_after(probe, heal));
+        served.map(|probe| probe.done - self.t0).min()
     }
 
     /// A store may hold requests until it can serve them, and be back before any is late.

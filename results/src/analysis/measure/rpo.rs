@@ -47,6 +47,14 @@ impl Rpo {
         }
     }
 
+    /// From the first lost write to the last.
+    pub fn span_seconds(&self) -> f64 {
+        self.ledgers
+            .iter()
+            .map(|ledger| ledger.lost_span_seconds)
+            .fold(0.0, f64::max)
+    }
+
     /// The figure as a sentence.
     pub fn sentence(&self) -> String {
         let count = crate::amounts::count;
@@ -58,8 +66,8 @@ impl Rpo {
             count(self.lost),
             count(self.acknowledged)
         );
-        if self.lost > 0 {
-            sentence += &format!(", {:.3} s of work", self.lost_seconds);
+        if self.span_seconds() > 0.0 {
+            sentence += &format!(", written within {:.3} s", self.span_seconds());
         }
         if self.unread_lists > 0 {
             sentence += &format!(

@@ -66,9 +66,14 @@ pub struct Recovery {
 }
 
 impl Rto {
+    /// Whether probes were sent and none had succeeded when the window ended.
+    pub(crate) fn is_open(&self) -> bool {
+        self.first_success_ms.is_none() && !self.censored.is_empty()
+    }
+
     /// For how long nobody was served, as far as is known.
     pub fn away_ms(&self) -> f64 {
-        let open = self.due.then_some(self.window_ms);
+        let open = (self.due && self.is_open()).then_some(self.window_ms);
         self.first_success_ms.or(open).unwrap_or_default()
     }
 }
@@ -205,7 +210,7 @@ fn of_one(
         .into_iter()
         .flatten()
         .min_by(f64::total_cmp);
-    if rto.first_success_ms.is_none() && !rto.censored.is_empty() {
+    if rto.is_open() {
         rto.censored.push("first_success".into());
     }
     // Steady begins no earlier than service: what clients catch up on after an outage must not make up for it.
@@ -281,7 +286,7 @@ fn distributions(observed: &Observed<'_>, faults: &[(&FaultSummary, &Rto)]) -> K
         rejoin: over(Step::Rejoin),
         censored: faults
             .iter()
-            .filter(|(_, rto)| rto.due && rto.first_success_ms.is_none())
+            .filter(|(_, rto)| rto.due && rto.is_open())
             .count() as u64,
     }
 }

@@ -126,8 +126,13 @@ fn figures(results: &Results) -> Vec<Figure> {
     vec![
         Figure {
             name: "RTO",
-            value: results.restored_as(first.p50()).into(),
+            value: match results.run.unprobed {
+                true => not_measured(),
+                false => results.restored_as(first.p50()),
+            }
+            .into(),
             said: match rto.due {
+                _ if results.run.unprobed => "not measured: no probes".to_owned(),
                 0 => "no fault took the leader or the majority away".to_owned(),
                 due => format!(
                     "first success p50 {}, p95 {}, max {} over {} of {due} faults{} (resolution {})",

@@ -34,8 +34,8 @@ fn ledgers(results: &Results) -> Option<Rows<&LedgerFigures>> {
             .text("ledger", |ledger| &ledger.name)
             .number("acknowledged", |ledger| count(ledger.acknowledged))
             .number("lost", |ledger| count(ledger.lost))
-            .number("work lost", |ledger| {
-                format!("{:.3} s", ledger.lost_seconds)
+            .number("written within", |ledger| {
+                format!("{:.3} s", ledger.lost_span_seconds)
             })
             .number("without an answer", |ledger| count(ledger.unacknowledged))
             .number("of these survived", |ledger| {
@@ -76,7 +76,10 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
         .number("first write p50", |(_, kind, _)| served(kind.first_write.p50()))
         .number("steady p50", |(_, kind, _)| known_as(0.0, kind.steady.p50()))
         .group("caught up")
-        .number("p50", |(_, kind, _)| sampled(kind.rejoin.p50()))
+        .number("p50", |(_, kind, _)| match kind.rejoin.p50() {
+            None => "not measured".to_owned(),
+            reading => sampled(reading),
+        })
         .wide(true)
         .number("p95", |(_, kind, _)| sampled(kind.rejoin.p95()))
         .wide(false)
@@ -207,8 +210,7 @@ fn definitions(results: &Results) -> Block {
         ),
         (
             "RPO",
-            "acknowledged writes that the final reads did not find; as time, the last acknowledged write minus the last \
-             surviving one."
+            "acknowledged writes that the final reads found on no server; as time, from the first of them to the last."
                 .to_owned(),
         ),
     ];

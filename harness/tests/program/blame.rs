@@ -1,0 +1,168 @@
+//! What is said of a store is so: which faults it met, what it lost, what was run, and why it did not start.
+
+use crate::runs::turn;
+use crate::systems::is_installed;
+use crate::tools::skip;
+use crate::workplace::Workplace;
+use nix::sys::signal::{Signal, kill};
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+const SERVER: &str = "start: [python3, -m, http.server, '8080', --bind, '{addr}']";
+const SHORT: &str =
+    "test --system a.yaml --nemesis none --rate 50 --clients 2 --min-ops 1 --quiet-period 0s -q";
+
+/// With `a.yaml`, whose client loads a file that the description does not name.
+fn described(server: &str) -> Workplace {
+    let place = Workplace::new();
+    place.write("lists.py", include_str!("../stores/lists.py"));
+    place.write("client.py", "import lists");
+    let client = "program: [python3, client.py], operations: [append, list], parallel: 200";
+    place.write(
+        "a.yaml",
+        &format!("system: a\nport: 8080\nserver: {{{server}}}\nclient: {{{client}}}"),
+    );
+    place
+}
+
+/// All that a command says, which must end with this code.
+fn said(place: &Workplace, command: &str, expected: i32) -> String {
+    let (code, stdout, stderr) = place.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(code, expected, "{stdout}{stderr}");
+    stdout + &stderr
+}
+
+#[test]
+fn settings_of_a_scheduled_fault_are_refused_before_the_run() {
+    let place = Workplace::new();
+    for (settings, code, expected) in [
+        (
+            "checkpoint.evry: 500",
+            254,
+            "did you mean `checkpoint.every`",
+        ),
+        ("checkpoint.every: often", 254, "schedule: fault 1 (kill)"),
+        ("shards: 2", 254, "can't be changed"),
+        ("checkpoint.every: 500", 0, "with checkpoint.every=500"),
+    ] {
+        let fault = "kind: kill, target: all, start_ms: 1, duration_ms: 1, pause_ms: 1";
+        place.write(
+            "s.yaml",
+            &format!("schedule: [{{{fault}, settings: {{{settings}}}}}]"),
+        );
+        let said = said(&place, "test s.yaml --plan", code);
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn a_run_of_before_whose_faults_overlap_is_repeated_as_it_went() {
+    let place = Workplace::new();
+    let stored = include_str!("kept/second/run/20261222T121828Z-5/spec.yaml");
+    let mut stored: serde_yaml::Value = serde_yaml::from_str(stored).unwrap();
+    let fault = "{kind: kill, target: one, start_ms: 1000, duration_ms: 2000, pause_ms: 0}";
+    stored["spec"]["schedule"] = serde_yaml::from_str(&format!("[{fault}, {fault}]")).unwrap();
+    place.write("spec.yaml", &serde_yaml::to_string(&stored).unwrap());
+    let said = said(&place, "test spec.yaml --plan", 0);
+    assert!(
+        said.contains("waits for the one before it, until 3 s"),
+        "{said}"
+    );
+    assert!(said.contains("the hash of shakedown strata was"), "{said}");
+}
+
+#[test]
+fn what_one_server_has_is_not_lost_and_the_run_is_repeated_anywhere() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    let _turn = turn();
+    let place = described(SERVER);
+    // No client of the load asks n3.
+    said(
+        &place,
+        &format!("{SHORT} --nodes 3 --time 2s --workload ledger,log"),
+        1,
+    );
+    let results = place.results();
+    let (ledger, rpo) = (&results["checks"]["ledger"], &results["rpo"]);
+    assert!(
+        ledger["reason"].as_str().unwrap().contains("stale"),
+        "{ledger}"
+    );
+    assert_eq!(rpo["lost"], 0);
+    assert_eq!(rpo["acknowledged"], ledger["acknowledged"]);
+    let run = place.dir.path().join("runs/latest").canonicalize().unwrap();
+    assert_eq!(
+        fs::read_to_string(run.join("nodes/client.log")).unwrap(),
+        ""
+    );
+
+    let elsewhere = Workplace::new();
+    let repeat = results["run"]["repeat"].as_str().unwrap();
+    let plan = format!("{} --plan", repeat.strip_prefix("shakedown ").unwrap());
+    assert!(!said(&elsewhere, &plan, 0).contains("repeat:"));
+    place.write("lists.py", "broken");
+    assert!(said(&elsewhere, &plan, 0).contains("lists.py has changed"));
+    fs::rename(run, elsewhere.dir.path().join("moved")).unwrap();
+    drop(place);
+    assert!(said(&elsewhere, "test moved/spec.yaml -q", 1).contains("stale"));
+}
+
+#[test]
+fn a_helper_beside_the_description_that_can_t_run_makes_the_run_unknown() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    let _turn = turn();
+    let place = described(&format!(
+        "{SERVER}, prepare: [[cp, words, words]], helpers: {{agent: [sh, agent.sh]}}"
+    ));
+    place.write(
+        "lists.py",
+        &include_str!("../stores/lists.py").replace("n3", "n1"),
+    );
+    place.write("words", "no licence\n");
+    place.write("agent.sh", "echo panic: $(cat words); exit 3");
+    said(&place, &format!("{SHORT} --nodes 1 --time 7s"), 2);
+    let reason = place.results()["reason"].to_string();
+    assert!(
+        reason.contains("`agent` keeps ending with code 3") && reason.contains("no licence"),
+        "{reason}"
+    );
+}
+
+#[test]
+fn a_try_keeps_its_logs_until_the_next_says_what_it_waits_for_and_leaves_nothing_when_ended() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    let _turn = turn();
+    let tmp = tempfile::tempdir().unwrap();
+    let command = |place: &Workplace| {
+        let mut command = place.command(&["system", "try", "a.yaml", "--nodes", "1"]);
+        command.env("TMPDIR", tmp.path());
+        command
+    };
+    let crashes = described("start: [sh, -c, 'echo panic: no port; seq 99; exit 2']");
+    let said = String::from_utf8(command(&crashes).output().unwrap().stderr).unwrap();
+    assert!(said.contains("panic: no port"), "{said}");
+    let log = said
+        .split(' ')
+        .find(|word| word.ends_with("a.log"))
+        .unwrap();
+    assert!(fs::exists(log).unwrap());
+
+    let never = described(&format!("{SERVER}, ready: {{get: /, ok: {{status: 204}}}}"));
+    let mut child = command(&never).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("status is `200`, not `204`")));
+    kill(
+        nix::unistd::Pid::from_raw(child.id() as i32),
+        Signal::SIGTERM,
+    )
+    .unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(143));
+    assert_eq!(fs::read_dir(tmp.path()).unwrap().count(), 0);
+}
