@@ -22,7 +22,12 @@ tests:
   # The control: what the store does when nothing is broken.
   - name: calm
     nemesis: []
-    expect: {rto.first_success_p95: ~, throughput.ok: ">= 200/s", outage.longest: "< 2s"}
+    expect:
+      rto.first_success_p95: ~
+      throughput.ok: ">= 200/s, no regression"
+      latency.p50: no regression
+      latency.p99: no regression
+      outage.longest: "< 2s"
 
   - name: everything
     nemesis: [kill, pause, partition, lag, transfer, members]
@@ -30,6 +35,7 @@ tests:
 
   # Thresholds on recovery times would be missed where a fault never takes the service away.
   - name: fault
+    expect: {rto.first_success_p50: no regression}
     vary:
       nemesis: [[kill], [pause], [partition]]
   - name: quiet-fault

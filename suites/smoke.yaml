@@ -3,6 +3,7 @@ name: smoke
 # The same runs every time; leave it out to explore.
 seed: 20260101
 reruns: 3
+shrink: 1m
 
 defaults:
   nodes: 3

@@ -53,7 +53,7 @@ pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>>
     })
 }
 
-fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+pub(crate) fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;

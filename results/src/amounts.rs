@@ -64,6 +64,15 @@ pub fn count(n: u64) -> String {
     text
 }
 
+/// `1 run`, `2 runs`.
+pub fn several(n: usize, what: &str) -> String {
+    format!(
+        "{} {what}{}",
+        count(n as u64),
+        if n == 1 { "" } else { "s" }
+    )
+}
+
 /// A share, cut and not rounded: less than everything is never 100 %.
 pub fn percent(ratio: f64) -> String {
     format!("{:.2} %", (ratio * 1e4 + 1e-6).floor() / 1e2)

@@ -33,7 +33,9 @@ pub mod compare {
 pub mod suite {
     pub use crate::analysis::suite::*;
     pub use crate::records::suite::*;
-    pub use crate::report::suite::{annotations, document, junit, markdown, page, table};
+    pub use crate::report::suite::{
+        Links, annotations, document, junit, markdown, nights, page, table,
+    };
 }
 
 /// Sweeps: the same runs over a grid of settings and faults.

@@ -1,5 +1,6 @@
 //! `shakedown gc`.
 
+use crate::campaigns::suite;
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, RunsFolder};
 use crate::gc::removal;
@@ -37,7 +38,7 @@ pub struct Gc {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Also {
-    /// Runs that are invalid or missed a threshold, and those that a corpus names
+    /// Runs that are invalid or did not pass in their suite, and those that a corpus names
     Failures,
     Suites,
     Sweeps,
@@ -76,6 +77,13 @@ pub fn run(args: &Gc) -> Result<u8> {
                 }
             }
         }
+    }
+    if args.delete {
+        let gone = found
+            .iter()
+            .zip(&decisions)
+            .filter(|(_, decision)| decision.goes);
+        failures.extend(suite::tell_removed(gone.map(|(run, _)| run.path.as_path())).err());
     }
     let document = document(args, &found, &decisions);
     args.output
@@ -125,7 +133,17 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
     println!("{verb} {}, {}", runs(gone.0), size(gone.1));
     println!("keeps {}, {}", runs(kept.0), size(kept.1));
     for (reason, count) in reasons {
-        println!("{count:>10}  {reason}");
+        let frees = |also: &&Also| {
+            also.claims()
+                .iter()
+                .any(|claim| claim.to_string() == reason)
+        };
+        let flag = Also::value_variants()
+            .iter()
+            .find(frees)
+            .and_then(Also::to_possible_value);
+        let flag = flag.map(|flag| format!(" (unless --also {})", flag.get_name()));
+        println!("{count:>10}  {reason}{}", flag.unwrap_or_default());
     }
     if let Some(most) = args.max_bytes.filter(|most| kept.1 > most.0) {
         println!("what is kept takes more than {most}; --also says what else may go");

@@ -2,12 +2,10 @@
 
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{in_words, invalid_checks};
-use crate::campaigns::shrink::{Attempts, Search, SearchLimits, Shrunk, Why};
-use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
+use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, Why, kept};
+use crate::exit::{Failure, INVALID, Result, UNKNOWN};
 use crate::flags::{Output, RunsFolder};
-use crate::run::prepare::{self, Checked};
 use crate::run::session;
-use crate::spec::stored::Stored;
 use crate::spec::{Span, Spec};
 use clap::Args;
 use results::Folder;
@@ -38,9 +36,6 @@ pub struct Shrink {
     pub output: Output,
 }
 
-/// Below the folder of the run that is shrunk.
-const FOLDER: &str = "shrink";
-
 pub fn run(args: &Shrink) -> Result<u8> {
     if args.least > args.repeats {
         return Err(Failure::usage(format!(
@@ -58,11 +53,9 @@ pub fn run(args: &Shrink) -> Result<u8> {
             results.reason
         )));
     }
-    let checked = base(&folder, args.binary.clone())?;
+    let checked = kept::base(&folder, args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
-        let kept = folder.path().join(FOLDER);
-        std::fs::create_dir_all(&kept).harness_at(&kept)?;
-        let mut attempts = Attempts::open(&kept.join("attempts.jsonl"))?;
+        let mut attempts = kept::attempts(folder.path())?;
         let search = Search {
             base: checked.spec.clone(),
             checks,
@@ -78,11 +71,9 @@ pub fn run(args: &Shrink) -> Result<u8> {
         };
         let shrunk = search.run(session, &mut attempts).await?;
         session.progress().finish();
-        let smallest = kept.join("smallest.yaml");
-        if shrunk.reproduced.failed > 0 {
-            for path in args.out.iter().chain([&smallest]) {
-                write(path, &shrunk.smallest)?;
-            }
+        let smallest = kept::keep(folder.path(), &search, &shrunk)?;
+        if let Some(path) = args.out.as_ref().filter(|_| shrunk.reproduced.failed > 0) {
+            kept::write(path, &shrunk.smallest)?;
         }
         print(args, &search.base, &shrunk, &smallest)?;
         Ok(match shrunk.reproduced.failed {
@@ -90,30 +81,6 @@ pub fn run(args: &Shrink) -> Result<u8> {
             _ => INVALID,
         })
     })
-}
-
-/// The spec of the run with its faults as they were planned, under a name of its own.
-fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
-    let origin = folder.spec().display().to_string();
-    let Stored { mut spec, run, .. } = Stored::parse(&folder.read_spec()?, &origin)?;
-    spec.seed = Some(run.seed);
-    let checked = prepare::check(spec.clone(), binary.clone())?;
-    spec.schedule = prepare::plan(&spec, &checked.kinds, run.seed)?.faults;
-    if !spec.name.ends_with("-shrink") {
-        spec.name.push_str("-shrink");
-    }
-    spec.validate()?;
-    prepare::check(spec, binary)
-}
-
-/// Beside, and renamed: whoever reads finds the one before or this one.
-fn write(path: &Path, spec: &Spec) -> Result<()> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".tmp");
-    let written = std::fs::write(&beside, serde_yaml::to_string(spec)?);
-    written
-        .and_then(|()| std::fs::rename(&beside, path))
-        .harness_at(path)
 }
 
 fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result<()> {
@@ -143,8 +110,8 @@ fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result
         if shrunk.reproduced.failed > 0 {
             println!("\n{yaml}");
             super::say(format_args!(
-                "repeat: shakedown test {}",
-                smallest.display()
+                "repeat: {}",
+                kept::repeat(smallest, args.binary.as_deref())
             ));
         }
     })

@@ -3,7 +3,7 @@
 use crate::campaigns::part::Part;
 use crate::campaigns::suite::runner::{self, Runner, rough};
 use crate::campaigns::suite::spec::Overrides;
-use crate::campaigns::suite::{self, Suite, github};
+use crate::campaigns::suite::{self, Copies, Suite, github};
 use crate::campaigns::{same_program, stamp};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, Pages, RunsFolder};
@@ -11,7 +11,7 @@ use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
 use results::suite::store::{Corpus, History, Night, SuiteFolder, peek};
-use results::suite::{Failing, Outcome, Plan, junit, table, trend};
+use results::suite::{Failing, Links, Outcome, Plan, junit, nights, table};
 use results::{Program, folder};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -24,6 +24,9 @@ pub struct SuiteArgs {
     /// Print what would run, with how long it takes, and end
     #[arg(long)]
     pub plan: bool,
+    /// Print which tests are failing, since when and why, and end
+    #[arg(long, conflicts_with_all = ["plan", "resume", "junit"])]
+    pub nights: bool,
     /// Go on with the newest night of the suite if it did not finish
     #[arg(long)]
     pub resume: bool,
@@ -33,6 +36,12 @@ pub struct SuiteArgs {
     /// Run a seed with a violation so often again, to state how often it fails; default: what the suite says
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000))]
     pub reruns: Option<u32>,
+    /// Time for making violations small, 0s: none; default: what the suite says, else a quarter of --for, else 10m
+    #[arg(long, value_name = "TIME")]
+    pub shrink: Option<Span>,
+    /// Keep the servers' data of runs that did not pass; their logs stay in any case
+    #[arg(long)]
+    pub keep_data: bool,
     /// What the seeds of tests without seeds of their own come from
     #[arg(long)]
     pub seed: Option<u64>,
@@ -51,7 +60,7 @@ pub struct SuiteArgs {
     /// Program of the system; default: the strata that this program carries
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
-    /// Also write the JUnit file here
+    /// Also write the JUnit file here, from the beginning of the night on
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
     #[command(flatten)]
@@ -70,7 +79,22 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         part: args.part,
         reruns: args.reruns,
     };
-    let suite = Suite::read(&args.spec, &overrides)?;
+    let copies = Copies {
+        junit: args.junit.clone(),
+        html: args.pages.html.clone(),
+        markdown: args.pages.markdown.clone(),
+    };
+    if !args.plan {
+        copies.withdraw()?;
+    }
+    let mut suite = Suite::read(&args.spec, &overrides)?;
+    suite.shrink = args.shrink.or(suite.shrink);
+    if args.nights {
+        let all = suite::latest_nights(&SuiteFolder::path_of(&args.store.runs, &suite.name))?;
+        let said = nights::document(&suite.name, &all, Links::Nowhere);
+        super::tell(&said, &all, (args.output, &args.pages), None)?;
+        return Ok(exit::VALID);
+    }
     let checked = suite.check(args.binary.as_ref(), &args.spec.display().to_string())?;
     if args.plan {
         session::choose(&checked)?;
@@ -100,12 +124,12 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             budget: args.time.map(|time| time.0),
             binary: args.binary.clone(),
             remarks,
+            copies,
+            keep_data: args.keep_data,
         };
         let (mut summary, history) = runner.run(session).await?;
         session.progress().finish();
-        let trends = trend::trends(&summary, &history);
-        summary.shifts = trend::shifts(&trends);
-        let said = suite::show(&night, &summary, &trends)?;
+        let said = suite::conclude(&night, &mut summary, &history)?;
         if let Some(path) = &args.junit {
             std::fs::write(path, junit::render(&summary)).usage_at(path)?;
         }
@@ -213,7 +237,7 @@ fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
         match args.time {
             Some(time) => println!("chosen by what was run least, for {time}"),
             None => println!(
-                "{} runs, about {}; a violation adds {} reruns of its seed",
+                "{} runs, about {}; a violation adds {} reruns of its seed, and the time to shrink it",
                 plan.tests.iter().map(runs).sum::<usize>(),
                 rough(Duration::from_secs_f64(all)),
                 plan.reruns

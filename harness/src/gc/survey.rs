@@ -82,8 +82,10 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
             }
             Contents::Night => {
                 let runs = Night::at(&folder).lines().map_err(Failure::usage)?;
-                let missed = runs.iter().filter(|run| run.missed().next().is_some());
-                claimed.extend(missed.map(|run| (folder.join(&run.run), Claim::Failed)));
+                let red = runs
+                    .iter()
+                    .filter(|run| run.blame.is_some() || run.missed().next().is_some());
+                claimed.extend(red.map(|run| (folder.join(&run.run), Claim::Failed)));
                 above.push((folder, Claim::Suite));
             }
             Contents::Sweep | Contents::Tuning => above.push((folder, Claim::Sweep)),

@@ -1,12 +1,14 @@
 //! `shakedown serve`: web pages over the runs, for this machine only.
 //!
 //! [`store`] is the only door to files, [`guard`] what every request passes, [`pages`] the way from an address to a
-//! page of [`results::web`]. [`rows`] keeps what is known of each run, [`tail`] follows runs that go on, [`writer`]
+//! page of [`results::web`]. [`rows`] keeps what is known of each run and [`nights`] of each night,
+//! [`tail`] follows runs that go on, [`writer`]
 //! tells those from interrupted ones, [`files`] streams what is fetched. Nothing is ever written, so there is
 //! nothing to lose and nothing to clean up.
 
 mod files;
 mod guard;
+mod nights;
 mod pages;
 mod rows;
 pub mod store;

@@ -1,5 +1,6 @@
 //! From addresses to pages: what is asked for is read from the store and given to [`results::web`].
 
+use super::nights::Nights;
 use super::rows::{self, Rows};
 use super::store::{Id, Listing, Name, Store, changed};
 use super::tail::Tails;
@@ -11,10 +12,12 @@ use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
+use results::suite::nights::NIGHTS;
 use results::web::collections::{self, Collection, Kind};
 use results::web::live::Circumstances;
 use results::web::row::{Row, State as RunState};
 use results::web::{self, comparison, list, live, run, trend};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -32,6 +35,7 @@ type Site = State<Arc<Shared>>;
 pub struct Shared {
     store: Store,
     rows: Rows,
+    nights: Nights,
     tails: Tails,
     /// Comparisons read much: one at a time.
     comparing: Semaphore,
@@ -41,6 +45,7 @@ pub fn router(store: Store) -> Router {
     let shared = Shared {
         store,
         rows: Rows::default(),
+        nights: Nights::default(),
         tails: Tails::default(),
         comparing: Semaphore::new(1),
     };
@@ -49,6 +54,7 @@ pub fn router(store: Store) -> Router {
         .route("/run/{*id}", get(one))
         .route("/live/{*id}", get(growing))
         .route("/compare", get(compared))
+        .route("/nights", get(nights))
         .route("/trend", get(over_time))
         .route("/collections", get(all_collections))
         .route("/collection/{*id}", get(one_collection))
@@ -107,7 +113,12 @@ async fn made(make: impl FnOnce() -> Answer + Send + 'static) -> Answer {
 impl Shared {
     fn all(&self) -> Result<Vec<Row>, Refusal> {
         let all = self.rows.all(&self.store);
-        all.map_err(|error| unreadable("The runs", error))
+        let all = all
+            .map_err(|error| unreadable("The runs", error))?
+            .into_iter();
+        Ok(all
+            .map(|row| self.nights.complete(&self.store, row))
+            .collect())
     }
 
     fn found_all(&self) -> Result<Listing, Refusal> {
@@ -139,7 +150,9 @@ async fn runs(State(site): Site, Query(fields): Fields) -> Answer {
 async fn one(State(site): Site, Path(id): Path<String>) -> Answer {
     made(move || {
         let id = site.found(&id)?;
-        let row = site.rows.one(&site.store, &id);
+        let row = site
+            .nights
+            .complete(&site.store, site.rows.one(&site.store, &id));
         if row.state == RunState::Live {
             return Ok(Redirect::to(&format!("/live/{id}")).into_response());
         }
@@ -294,11 +307,36 @@ async fn over_time(State(site): Site, Query(fields): Fields) -> Answer {
     .await
 }
 
+async fn nights(State(site): Site, Query(fields): Fields) -> Answer {
+    made(move || {
+        let found = site.found_all()?;
+        let read = |id: &Id| site.nights.one(&site.store, id);
+        let mut folders: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
+        for id in found.collections.iter().rev() {
+            folders.entry(id.split().0).or_default().push(id);
+        }
+        let lasts = folders
+            .iter()
+            .filter_map(|(suite, ids)| Some((*suite, ids.iter().copied().find_map(read)?)));
+        let mut suites: Vec<_> = lasts.collect();
+        suites.sort_by(|(_, a), (_, b)| b.night.cmp(&a.night));
+        let suite = match field(&fields, "suite") {
+            "" => suites.first().map_or("", |(suite, _)| suite),
+            suite if folders.contains_key(suite) => suite,
+            _ => return Err(missing("There is no such suite. It may have been removed.")),
+        };
+        let all = folders.get(suite).into_iter().flatten().copied();
+        let all: Vec<_> = all.filter_map(read).take(NIGHTS).collect();
+        shown(web::nights::render(&suites, suite, &all))
+    })
+    .await
+}
+
 async fn all_collections(State(site): Site) -> Answer {
     made(move || {
         let found = site.found_all()?;
         let ids = found.collections.iter();
-        let all: Vec<Collection> = ids.map(|id| collection(&site.store, id, &found)).collect();
+        let all: Vec<Collection> = ids.map(|id| collection(&site, id, &found)).collect();
         shown(collections::render(&all))
     })
     .await
@@ -310,12 +348,17 @@ async fn one_collection(State(site): Site, Path(id): Path<String>) -> Answer {
         let id = Id::parse(&id)
             .filter(|id| found.collections.contains(id))
             .ok_or_else(|| missing("There is no such sweep or suite. It may have been removed."))?;
-        shown(collections::one(&collection(&site.store, &id, &found)))
+        let one = collection(&site, &id, &found);
+        shown(match (&one.night, id.split().0) {
+            (None, _) | (_, "") => collections::one(&one),
+            (Some(night), suite) => web::nights::one(suite, night, one.report.is_some()),
+        })
     })
     .await
 }
 
-fn collection(store: &Store, id: &Id, found: &Listing) -> Collection {
+fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
+    let store = &site.store;
     let kind = match store.folder(id).map(|folder| Contents::of(&folder)) {
         Some(Contents::Sweep) => Kind::Sweep,
         Some(Contents::Tuning) => Kind::Tuning,
@@ -331,7 +374,7 @@ fn collection(store: &Store, id: &Id, found: &Listing) -> Collection {
         "suite.json",
         "repeats.jsonl",
         "suite.jsonl",
-        "report.html",
+        "results.json",
         "compare.html",
     ];
     let newest = files
@@ -345,6 +388,10 @@ fn collection(store: &Store, id: &Id, found: &Listing) -> Collection {
         id: id.to_string(),
         kind,
         report,
+        night: site.nights.one(store, id),
+        markdown: ["report.md", "summary.md", "compare.md"]
+            .into_iter()
+            .find(|name| store.metadata(id, name).is_some()),
         runs: found
             .runs
             .iter()
@@ -362,7 +409,22 @@ async fn file(State(site): Site, Path(path): Path<String>) -> Answer {
             let (file, metadata) = site.store.open(&id, &name).ok()?;
             Some(files::answer(&name, file, metadata.len()))
         });
-        opened.ok_or_else(|| missing("There is no such file, or it is none that is shown."))
+        let removed = || {
+            let run = Id::parse(path.strip_suffix("/report.html")?)?;
+            let policy = [(header::CONTENT_SECURITY_POLICY, web::POLICY_OF_REPORTS)];
+            let page = (
+                StatusCode::NOT_FOUND,
+                policy,
+                Html(web::removed(&run.to_string())),
+            );
+            site.store
+                .folder(&run)
+                .is_none()
+                .then(|| page.into_response())
+        };
+        opened
+            .or_else(removed)
+            .ok_or_else(|| missing("There is no such file, or it is none that is shown."))
     })
     .await
 }

@@ -87,7 +87,7 @@ pub fn stored(store: &Store, id: &Id) -> Result<Stored, String> {
     Stored::parse(&text, "spec.yaml").map_err(|failure| failure.to_string())
 }
 
-fn text(store: &Store, id: &Id, name: &str) -> Result<String, String> {
+pub fn text(store: &Store, id: &Id, name: &str) -> Result<String, String> {
     let parsed = super::store::Name::parse(name).expect("a file of a run");
     let failed = |error: io::Error| format!("{name}: {error}");
     let (file, metadata) = store.open(id, &parsed).map_err(failed)?;

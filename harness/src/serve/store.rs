@@ -15,7 +15,7 @@ use std::time::SystemTime;
 /// Longer addresses are nobody's.
 const LENGTH_MAX: usize = 1_024;
 
-const FILES: [&str; 24] = [
+const FILES: [&str; 26] = [
     "report.html",
     "results.json",
     "spec.yaml",
@@ -40,6 +40,8 @@ const FILES: [&str; 24] = [
     "suite.jsonl",
     "compare.html",
     "compare.json",
+    "compare.md",
+    "index.html",
 ];
 
 /// A folder below the store: plain components, never empty.
@@ -51,6 +53,11 @@ pub struct Id(String);
 pub struct Name(String);
 
 impl Id {
+    /// The folder above, and its own name.
+    pub fn split(&self) -> (&str, &str) {
+        self.0.rsplit_once('/').unwrap_or(("", &self.0))
+    }
+
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.strip_suffix('/').unwrap_or(text);
         (text.len() <= LENGTH_MAX && text.split('/').all(plain)).then(|| Self(text.to_owned()))
@@ -63,6 +70,7 @@ impl Name {
         let ends = |part: &str, ending: &str| plain(part) && part.ends_with(ending);
         let shown = match parts.as_slice() {
             [file] => FILES.contains(file),
+            ["shrink", "smallest.yaml"] => true,
             ["plots", file] => ends(file, ".svg"),
             ["nodes", node, file] => plain(node) && ends(file, ".log"),
             _ => false,
@@ -160,6 +168,7 @@ impl Store {
             return Vec::new();
         };
         names.extend(entries(&folder.join("plots")).map(|file| format!("plots/{file}")));
+        names.push("shrink/smallest.yaml".into());
         for node in entries(&folder.join("nodes")) {
             let logs = entries(&folder.join("nodes").join(&node));
             names.extend(logs.map(|file| format!("nodes/{node}/{file}")));

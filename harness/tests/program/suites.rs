@@ -127,7 +127,7 @@ fn a_night_leaves_its_record_and_its_documents() {
         assert!(night.join(file).is_file(), "{file}");
     }
     let junit = fs::read_to_string(place.dir.path().join("here.xml")).unwrap();
-    assert_eq!(junit.matches("<testcase").count(), 3);
+    assert_eq!(junit.matches("<testcase").count(), 2);
     assert!(
         fs::read_to_string(&summary)
             .unwrap()
@@ -166,7 +166,12 @@ fn a_night_that_was_killed_goes_on_where_it_was() {
     let place = Workplace::new();
     let suite = place.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 4"));
     let args = ["suite", suite.to_str().unwrap(), "--quiet"];
-    let mut killed = place.command(&args).spawn().unwrap();
+    let junit = place.write("here.xml", "last night's");
+    let mut killed = place
+        .command(&args)
+        .args(["--junit", "here.xml"])
+        .spawn()
+        .unwrap();
     let recorded = || {
         let nights = place.dir.path().join("runs/suites/quick");
         let found = fs::read_dir(nights).ok()?.flatten();
@@ -182,6 +187,18 @@ fn a_night_that_was_killed_goes_on_where_it_was() {
     killed.wait().unwrap();
     let before = recorded().unwrap();
     assert!(before.len() < 5, "it was not killed in time");
+
+    let published = fs::read_to_string(&junit).unwrap();
+    assert!(
+        published.contains("<error type=\"unfinished\""),
+        "{published}"
+    );
+    // Nor does one that can't begin leave the file of another.
+    assert_eq!(
+        place.run(&["suite", "none.yaml", "--junit", "here.xml"]).0,
+        254
+    );
+    assert!(!junit.exists());
 
     // Not with other tests than it began with.
     let (code, _, stderr) = place.run(&[&args[..], &["--resume", "--only", "a"]].concat());
@@ -274,6 +291,7 @@ fn a_violation_is_run_again_and_comes_first_the_next_night() {
 name: planted
 seed: 3
 reruns: 1
+shrink: 14s
 defaults: {nodes: 3, nemesis: [partition], time: 10s, quiet: 1s, rate: 400, prefill: 0B, min_ops: 100, workloads: [register]}
 tests: [{name: reads}]
 ";
@@ -295,6 +313,19 @@ tests: [{name: reads}]
     let night = night(&place, "planted");
     let junit = fs::read_to_string(night.join("junit.xml")).unwrap();
     assert!(junit.contains("<failure type=\"violation\""), "{junit}");
+    let run = night.join(
+        lines(&night.join("suite.jsonl"))[0]["run"]
+            .as_str()
+            .unwrap(),
+    );
+    assert!(run.join("nodes/n1/strata.log").exists() && !run.join("nodes/n1/data").exists());
+    assert!(lines(&run.join("shrink/attempts.jsonl")).len() > 1);
+    assert!(run.join("shrink/smallest.yaml").exists());
+    let violation = &document(&night.join("results.json"))["violations"][0];
+    assert!(
+        violation["smallest"]["failed"].as_u64() > Some(0),
+        "{violation}"
+    );
     let corpus = lines(&night.parent().unwrap().join("corpus.jsonl"));
     assert_eq!(corpus.len(), 1);
     assert_eq!(corpus[0]["seed"], corpus[0]["spec"]["seed"]);

@@ -194,7 +194,7 @@ pub(crate) fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
 }
 
 /// Puts a whole document in place: written beside it, synced, renamed.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     let mut beside = path.as_os_str().to_owned();
     beside.push(".tmp");
     let beside = PathBuf::from(beside);

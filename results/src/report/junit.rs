@@ -31,6 +31,8 @@ pub(crate) struct Case {
     pub seconds: Option<f64>,
     /// None: passed.
     pub problem: Option<Problem>,
+    /// What is said of it in any case.
+    pub output: String,
 }
 
 pub(crate) struct Problem {
@@ -38,7 +40,7 @@ pub(crate) struct Problem {
     /// A word of our own: `violation`, `threshold`.
     pub kind: &'static str,
     pub message: String,
-    /// More lines, for those who look closer.
+    /// The message with more lines; empty: the message alone. GitLab shows nothing but this.
     pub text: String,
 }
 
@@ -84,6 +86,7 @@ impl Case {
             class: class.to_owned(),
             name: name.to_owned(),
             seconds: None,
+            output: String::new(),
             problem: severity.map(|severity| Problem {
                 severity,
                 kind: "",
@@ -103,9 +106,16 @@ impl Case {
             escape(&self.name),
             time.unwrap_or_default()
         );
-        match &self.problem {
-            None => format!("{head}/>\n"),
-            Some(problem) => format!("{head}>\n      {}\n    </testcase>\n", problem.render()),
+        let mut inner = Vec::from_iter(self.problem.as_ref().map(Problem::render));
+        if !self.output.is_empty() {
+            inner.push(format!("<system-out>{}</system-out>", lines(&self.output)));
+        }
+        match inner.is_empty() {
+            true => format!("{head}/>\n"),
+            false => format!(
+                "{head}>\n      {}\n    </testcase>\n",
+                inner.join("\n      ")
+            ),
         }
     }
 }
@@ -122,11 +132,17 @@ impl Problem {
             kind => format!(" type=\"{kind}\""),
         };
         let head = format!("<{element}{kind} message=\"{}\"", escape(&self.message));
-        match self.text.is_empty() {
-            true => format!("{head}/>"),
-            false => format!("{head}>{}</{element}>", escape(&self.text)),
-        }
+        let text = if self.text.is_empty() {
+            &self.message
+        } else {
+            &self.text
+        };
+        format!("{head}>{}</{element}>", lines(text))
     }
+}
+
+fn lines(text: &str) -> String {
+    Vec::from_iter(text.lines().map(escape)).join("\n")
 }
 
 impl Document {
@@ -173,7 +189,7 @@ pub(crate) mod tests {
     use checker::Verdict;
 
     /// The attributes that the schema of Jenkins' xunit plugin knows, by element.
-    const ALLOWED: [(&str, &[&str]); 8] = [
+    const ALLOWED: [(&str, &[&str]); 9] = [
         (
             "testsuites",
             &["name", "time", "tests", "failures", "errors"],
@@ -198,6 +214,7 @@ pub(crate) mod tests {
             ],
         ),
         ("properties", &[]),
+        ("system-out", &[]),
         ("property", &["name", "value"]),
         ("testcase", &["name", "time", "classname", "group"]),
         ("failure", &["type", "message"]),
@@ -239,9 +256,9 @@ pub(crate) mod tests {
         let xml = render(&results);
         assert_strict_servers_take(&xml);
         assert!(xml.contains("<testsuite name=\"a&lt;b\""), "{xml}");
-        let failed = "<failure message=\"read &quot;x&quot; &amp; \u{fffd}[31m\"/>";
+        let failed = "<failure message=\"read &quot;x&quot; &amp; \u{fffd}[31m\">read ";
         assert!(xml.contains(failed), "{xml}");
-        assert!(xml.contains("<error message=\"?\"/>"), "{xml}");
+        assert!(xml.contains("<error message=\"?\">?</error>"), "{xml}");
         let cases = results.checks.len() + results.gates.len();
         assert_eq!(xml.matches("<testcase").count(), cases);
     }

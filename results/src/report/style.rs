@@ -70,7 +70,10 @@ input[type=range]{display:block;width:100%;margin:10px 0;accent-color:var(--blue
 .value.small{font-size:17px}
 .card{border:1px solid var(--grid);border-radius:8px;padding:10px 16px;margin:10px 0}
 .flat{border:0;padding:3px 0;margin:0;display:grid;grid-template-columns:310px 1fr;gap:0 12px}.flat p{margin:2px 0}
-.line{display:flex;align-items:center;gap:12px}.line h3{margin:0}
+#nights li{margin-bottom:10px}
+.card p,li,div.note{overflow-wrap:break-word}
+.card:not(.flat)>.line{flex-wrap:wrap}
+.line{display:flex;align-items:center;gap:2px 12px}.line h3{margin:0}
 .words dt{font-weight:600;margin-top:8px}.words dd{margin:0 0 0 16px;max-width:90ch}
 ul{margin:4px 0;padding-left:22px}
 footer{color:var(--muted);font-size:12.5px;padding-top:28px;padding-bottom:32px}

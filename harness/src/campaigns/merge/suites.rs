@@ -5,7 +5,7 @@ use crate::campaigns::{self, same_program};
 use crate::exit::{At as _, Failure, Result};
 use results::report::Document;
 use results::suite::store::Night;
-use results::suite::{Plan, Run, Summary, trend};
+use results::suite::{Plan, Run, Summary};
 use std::path::{Path, PathBuf};
 
 /// Makes a night of all of them below `runs`, and shows it.
@@ -26,10 +26,10 @@ pub fn suite(folders: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Docume
         let runs = part.lines().map_err(Failure::usage)?;
         let tests: Vec<&str> = own.tests.iter().map(|test| test.name.as_str()).collect();
         remarks.push(format!(
-            "{} ran on {}: {} runs.",
+            "{} ran on {}: {}.",
             tests.join(", "),
             in_words(&own.machine),
-            runs.len()
+            Summary::of(own, runs.clone(), false, Vec::new()).size()
         ));
         for run in runs {
             let run = Run {
@@ -48,9 +48,7 @@ pub fn suite(folders: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Docume
     // Writes the seeds that failed here, so that they run first from now on.
     place.corpus(&history).map_err(Failure::usage)?;
     let mut summary = Summary::of(&plan, made, false, remarks);
-    let trends = trend::trends(&summary, &history.runs);
-    summary.shifts = trend::shifts(&trends);
-    let said = campaigns::suite::show(&night, &summary, &trends)?;
+    let said = campaigns::suite::conclude(&night, &mut summary, &history.runs)?;
     Ok((night, summary, said))
 }
 

@@ -2,9 +2,10 @@
 //!
 //! [`reduce()`] decides what to try, and is pure: it is told how the candidates so far ended and names the next
 //! one. [`attempts`] keeps how they ended, a line as each run ends, so that shrinking goes on where it was
-//! interrupted. [`search`] runs the candidates.
+//! interrupted. [`search`] runs the candidates, [`kept`] has what came of it.
 
 pub mod attempts;
+pub mod kept;
 pub mod reduce;
 pub mod search;
 

@@ -4,10 +4,12 @@ use super::attempts::{Attempt, AttemptEnd, Attempts, Count, Rule};
 use super::reduce::reduce;
 use crate::campaigns::{Unmade, expected_time};
 use crate::exit::{Failure, Result};
+use crate::gc::removal::remove_data;
 use crate::run::session::Session;
 use crate::spec::Spec;
 use checker::Validity;
 use results::Results;
+use results::amounts::several;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -124,6 +126,7 @@ impl Search {
         let (ended, because, run) = match judged {
             Ok(judged) => {
                 let (ended, because) = self.judge(&judged.results);
+                remove_data(judged.folder.path())?;
                 (ended, because, Some(judged.folder.path().to_owned()))
             }
             // What the user got wrong stays wrong.
@@ -170,8 +173,8 @@ pub fn invalid_checks(results: &Results) -> BTreeSet<String> {
 /// The size of a run, in words.
 pub fn in_words(spec: &Spec) -> String {
     format!(
-        "{} faults, {}, {} clients, {} ops/s, {}",
-        spec.schedule.len(),
+        "{}, {}, {} clients, {} ops/s, {}",
+        several(spec.schedule.len(), "fault"),
         spec.time,
         spec.clients,
         spec.rate,

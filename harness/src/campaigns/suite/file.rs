@@ -2,7 +2,7 @@
 
 use super::spec::{Overrides, Seeds, Suite, Test};
 use crate::campaigns::vary::{self, Axes};
-use crate::spec::{Spec, check_name};
+use crate::spec::{Span, Spec, check_name};
 use results::metrics::Metric;
 use results::suite::Expectations;
 use serde::Deserialize;
@@ -20,6 +20,7 @@ struct Document {
     seeds: Option<Vec<u64>>,
     reruns: u32,
     corpus: usize,
+    shrink: Option<Span>,
     only_installed: bool,
     defaults: Mapping,
     expect: Mapping,
@@ -37,6 +38,7 @@ impl Default for Document {
             seeds: None,
             reruns: 5,
             corpus: 10,
+            shrink: None,
             only_installed: false,
             defaults: Mapping::new(),
             expect: Mapping::new(),
@@ -97,6 +99,7 @@ pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Er
         seed: document.seed,
         reruns: overrides.reruns.unwrap_or(document.reruns),
         corpus: document.corpus,
+        shrink: document.shrink,
         tests,
         left_out,
     })

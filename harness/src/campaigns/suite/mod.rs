@@ -2,22 +2,23 @@
 //!
 //! [`spec`] has the suite as its file says it. [`choice`] decides what runs next, and is pure.
 //! [`runner`] runs it, keeps a line of each run as it ends, and goes on where a night was cut short.
+//! [`health`] watches the machine meanwhile, [`shrinking`] makes violations small, [`publish`] writes the pages.
 //! [`github`] tells a build on GitHub what was found.
 
 pub mod choice;
 mod file;
 pub mod github;
+mod health;
+mod publish;
 pub mod runner;
+mod shrinking;
 pub mod spec;
 
+pub use publish::{Copies, conclude, latest_nights, show, show_nights, tell_removed};
 pub use spec::{Suite, Test};
 
 use crate::exit::{At as _, Result};
-use results::report::Document;
-use results::report::document::code;
-use results::suite::store::{Night, SuiteFolder};
-use results::suite::trend::Trend;
-use results::suite::{self, Summary};
+use results::suite::store::SuiteFolder;
 use std::path::Path;
 use text::shell;
 
@@ -27,18 +28,6 @@ pub fn open(runs: &Path, suite: &str) -> Result<SuiteFolder> {
     place
         .ok_or("another shakedown works on this suite")
         .usage_at(&SuiteFolder::path_of(runs, suite))
-}
-
-/// Writes the documents of a night, and gives what people are told.
-pub fn show(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    let mut said = suite::document(summary, Some(trends));
-    said.facts = said.facts.with("folder", code(night.path().display()));
-    night.write("junit.xml", &suite::junit::render(summary))?;
-    night.write("summary.md", &said.markdown())?;
-    night.write("report.html", &said.html())?;
-    // Last: whoever finds it finished finds the others too.
-    night.write_results(summary)?;
-    Ok(said)
 }
 
 /// The command that was given, as one that goes on.

@@ -1,16 +1,21 @@
 //! Runs a night: one run after the other, a line for each as it ends.
 
 use super::choice::{self, Standing};
+use super::health::Health;
 use super::spec::{Suite, Test};
+use super::{Copies, shrinking};
 use crate::campaigns::Unmade;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
+use crate::gc::removal::{remove_data, remove_data_of_unfinished};
 use crate::run::judge::Judged;
 use crate::run::session::Session;
 use checker::{Validity, Verdict};
+use results::suite::reds::NOT_FOUND;
 use results::suite::store::{Corpus, History, Night};
-use results::suite::{self, Because, Ended, Failing, Plan, Run, Summary};
-use std::collections::BTreeMap;
+use results::suite::summary::{Violation, outcome_of};
+use results::suite::{self, Because, Blame, Ended, Failing, Plan, Run, Summary};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -27,6 +32,9 @@ pub struct Runner<'a> {
     pub binary: Option<PathBuf>,
     /// What is to be said whatever comes, one sentence each.
     pub remarks: Vec<String>,
+    pub copies: Copies,
+    /// The servers' data of runs that did not pass stay.
+    pub keep_data: bool,
 }
 
 /// The plan of a night. `corpus`: the seeds that failed before, of all tests.
@@ -69,16 +77,44 @@ impl Runner<'_> {
         let earlier = made.len();
         let mut unmade = Unmade::default();
         let mut cut = false;
-        loop {
+        let left = |budget: Option<Duration>| budget.map(|all| all.saturating_sub(begun.elapsed()));
+        let mut to_shrink = shrinking::time(self.suite.shrink.map(|time| time.0), self.budget);
+        let mut shrunk = BTreeSet::new();
+        tidied(session, self.tidy_after_kill());
+        while !cut {
+            let mut so_far = Summary::of(self.plan, made.clone(), true, Vec::new());
+            super::publish::complete(self.night, &mut so_far, &self.history.runs);
+            super::show(self.night, &so_far, &[])?;
+            self.copies.renew(self.night)?;
+            let due = shrinking::due(&so_far, &shrunk);
+            // No test goes without its first run for the sake of shrinking.
+            let all_ran = so_far.tests.iter().all(|test| test.runs > 0);
+            let reserved = if all_ran && !due.is_empty() {
+                to_shrink
+            } else {
+                Duration::ZERO
+            };
             let standing = Standing {
                 suite: self.suite,
                 plan: self.plan,
                 made: &made,
                 earlier,
                 history: &self.history.runs,
-                left: self.budget.map(|all| all.saturating_sub(begun.elapsed())),
+                left: left(self.budget).map(|left| left.saturating_sub(reserved)),
             };
-            let Some(next) = standing.next() else { break };
+            let Some(next) = standing.next() else {
+                let Some(violation) = due.first().filter(|_| !to_shrink.is_zero()) else {
+                    break;
+                };
+                let time = left(self.budget).map_or(to_shrink, |left| left.min(to_shrink));
+                let began = Instant::now();
+                self.shrink(session, violation, time / due.len() as u32)
+                    .await;
+                to_shrink = to_shrink.saturating_sub(began.elapsed());
+                shrunk.insert(violation.test.clone());
+                cut = session.interrupt().happened();
+                continue;
+            };
             let test = &self.suite.tests[next.test];
             session
                 .progress()
@@ -98,15 +134,10 @@ impl Runner<'_> {
             }
             let is_too_much = unmade.is_too_much(run.ended != Ended::Broken);
             made.push(run);
-            let so_far = Summary::of(self.plan, made.clone(), true, Vec::new());
-            super::show(self.night, &so_far, &[])?;
             if is_too_much {
                 self.remarks
                     .push(format!("The night was ended early: {unmade}."));
                 cut = true;
-            }
-            if cut {
-                break;
             }
         }
         if session.interrupt().happened() {
@@ -114,6 +145,34 @@ impl Runner<'_> {
         }
         let summary = Summary::of(self.plan, made, cut, self.remarks);
         Ok((summary, self.history.runs))
+    }
+
+    /// What a kill left in this night or in the one before.
+    fn tidy_after_kill(&self) -> Result<()> {
+        shrinking::forget_candidates(self.night.path())?;
+        let place = self.night.path().parent().filter(|_| !self.keep_data);
+        let nights = place
+            .map(suite::store::nights)
+            .transpose()?
+            .unwrap_or_default();
+        nights
+            .iter()
+            .rev()
+            .take(2)
+            .try_for_each(|night| remove_data_of_unfinished(night))
+    }
+
+    /// Whatever goes wrong here, the night's verdict stands.
+    async fn shrink(&mut self, session: &Session, violation: &Violation, time: Duration) {
+        let what = format!("{}, seed {}", violation.test, violation.seed);
+        session
+            .progress()
+            .note(&format!("shrinking {what}, for {} at most", rough(time)));
+        let shrunk = shrinking::shrink(session, self.night, violation, self.binary.clone(), time);
+        if let Err(failure) = shrunk.await {
+            self.remarks
+                .push(format!("Test {what} could not be shrunk: {failure}."));
+        }
     }
 
     async fn once(
@@ -124,6 +183,7 @@ impl Runner<'_> {
         number: u32,
     ) -> Result<Run> {
         let begun = Instant::now();
+        let health = Health::watch();
         let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ");
         let (spec, binary) = (test.spec.clone(), self.binary.clone());
         let judged = session
@@ -137,8 +197,11 @@ impl Runner<'_> {
             because: next.because,
             started: started.to_string(),
             took_s: (begun.elapsed().as_secs_f64() * 1e3).round() / 1e3,
+            trouble: health.trouble(self.night.path()),
+            load: test.load(),
             ..Run::default()
         };
+        let unmade = judged.as_ref().err().map_or(Blame::Machine, blame_for);
         match judged {
             Ok(judged) => self.fill(&mut run, test, &judged),
             // What the user got wrong is said at once, unless it would hide what runs before it found.
@@ -147,6 +210,16 @@ impl Runner<'_> {
                 run.ended = Ended::Broken;
                 run.reason = failure.to_string();
             }
+        }
+        run.blame = run.blame_or(unmade);
+        if run.blame.is_none() || !self.keep_data {
+            tidied(
+                session,
+                match run.ended {
+                    Ended::Broken => remove_data_of_unfinished(self.night.path()),
+                    _ => remove_data(&self.night.path().join(&run.run)),
+                },
+            );
         }
         Ok(run)
     }
@@ -169,12 +242,17 @@ impl Runner<'_> {
     }
 
     fn announcement(&self, standing: &Standing<'_>, next: &choice::NextRun) -> String {
-        let number = standing.made.len() + 1;
+        let is_rerun = next.because == Because::Rerun;
+        let alike = standing
+            .made
+            .iter()
+            .filter(|run| (run.because == Because::Rerun) == is_rerun);
+        let (what, number) = (if is_rerun { "rerun" } else { "run" }, alike.count() + 1);
         let name = self.suite.tests[next.test].name();
         let why = match next.because {
             Because::Planned => "",
             Because::Corpus => ", a seed that failed before",
-            Because::Rerun => ", again, to see how often it fails",
+            Because::Rerun => ", to see how often it fails",
         };
         let left = match (standing.left, next.because) {
             (Some(left), _) => left,
@@ -183,7 +261,7 @@ impl Runner<'_> {
             (None, _) => self.left(standing),
         };
         format!(
-            "run {number}: {name}, seed {}{why}; about {} left",
+            "{what} {number}: {name}, seed {}{why}; about {} left",
             next.seed,
             rough(left)
         )
@@ -198,6 +276,27 @@ impl Runner<'_> {
     }
 }
 
+/// Data that stay are no reason to end a night.
+fn tidied(session: &Session, tidied: Result<()>) {
+    if let Err(failure) = tidied {
+        session
+            .progress()
+            .note(&format!("data were not removed: {failure}"));
+    }
+}
+
+/// Whose fault it is that a run could not be made, by the kind of its error.
+fn blame_for(failure: &Failure) -> Blame {
+    match failure {
+        Failure::Usage(_) => Blame::Test,
+        Failure::Harness(error) => match error.chain().find_map(|error| error.downcast_ref()) {
+            Some(systems::Error::Failed(_)) => Blame::Store,
+            Some(systems::Error::Setting(_)) => Blame::Test,
+            _ => Blame::Machine,
+        },
+    }
+}
+
 /// Judges a run in which a check has to prove a violation.
 fn expect_violation(run: &mut Run, check: &str, checks: &BTreeMap<String, Verdict>) {
     let found = checks.get(check);
@@ -208,7 +307,7 @@ fn expect_violation(run: &mut Run, check: &str, checks: &BTreeMap<String, Verdic
         run.checks.clear();
     } else if run.ended == Ended::Valid {
         run.ended = Ended::Invalid;
-        run.reason = format!("`{check}` had to find a violation and found none");
+        run.reason = format!("`{check}` {NOT_FOUND}");
         run.checks = [check.to_owned()].into();
     }
 }
@@ -223,12 +322,10 @@ pub fn rough(time: Duration) -> String {
 }
 
 fn in_words(run: &Run) -> String {
-    let missed: Vec<String> = run.missed().map(ToString::to_string).collect();
-    let missed = match missed.is_empty() {
-        true => String::new(),
-        false => format!("; missed: {}", missed.join("; ")),
-    };
-    format!("{}: {}{missed}", run.ended, run.reason)
+    match run.blame {
+        Some(blame) => format!("{}: [{blame}] {}", outcome_of(run), run.complaint()),
+        None => format!("{}: {}", run.ended, run.reason),
+    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
 use crate::run::workload;
-use crate::spec::Spec;
+use crate::spec::{Span, Spec};
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
 
@@ -19,6 +19,8 @@ pub struct Suite {
     pub reruns: u32,
     /// At most so many seeds that failed before run first.
     pub corpus: usize,
+    /// Time of a night for shrinking its violations; absent: the usual.
+    pub shrink: Option<Span>,
     pub tests: Vec<Test>,
     /// Tests that are left out, and why, one sentence each.
     pub left_out: Vec<String>,
@@ -104,6 +106,44 @@ impl Test {
                 names.join(", ")
             ))),
         }
+    }
+
+    /// Tells loads and faults apart, as far as measures depend on them. Settings are the store's: what they change is to be seen.
+    pub fn load(&self) -> String {
+        let Spec {
+            system,
+            nodes,
+            workloads,
+            prefill,
+            nemesis,
+            time,
+            rate,
+            clients,
+            ..
+        } = &self.spec;
+        let faults = self
+            .spec
+            .schedule
+            .iter()
+            .map(|fault| (fault.kind, &fault.target, fault.duration_ms));
+        let background = self
+            .spec
+            .background
+            .as_ref()
+            .map(|writes| (writes.rate, writes.value));
+        let load = serde_json::json!([
+            system,
+            nodes,
+            workloads,
+            prefill,
+            background,
+            nemesis,
+            Vec::from_iter(faults),
+            time,
+            rate,
+            clients
+        ]);
+        format!("{:016x}", workloads::seed::derive(0, &load.to_string()))
     }
 
     /// The seeds of its planned runs.

@@ -95,6 +95,7 @@ fn no_page_is_wider_than_a_phone() {
             "987654321",
         ),
     );
+    crate::kept::copy_second_to(&site.runs());
     browser.size(390);
     for path in [
         "/".to_owned(),
@@ -103,6 +104,7 @@ fn no_page_is_wider_than_a_phone() {
         format!("/compare?base={a}&new={b}"),
         "/trend?name=quick&metric=throughput.ok".into(),
         "/collections".into(),
+        "/nights".into(),
         "/nowhere".into(),
     ] {
         browser.open(&site.url(&path));

@@ -284,3 +284,55 @@ fn what_an_earlier_version_left_is_shown_and_compared() {
         assert!(!page.body.contains(absolute), "{base}");
     }
 }
+
+#[test]
+fn nights_have_their_verdicts_and_no_link_is_dead_after_gc() {
+    let site = Site::new();
+    assert!(site.get("/nights").body.contains("None yet"));
+    kept::copy_second_to(&site.runs());
+    let night = "suites/small/20261222T134047Z";
+    let missed = format!("{night}/kills/20261222T134052Z-347347280");
+    let passed = "calm/20261222T134047Z-699549094";
+    let says = |path: &str, text: &str| {
+        let page = site.get(path).body;
+        assert!(page.contains(text), "{path} lacks {text}: {page}");
+    };
+    says("/nights", "2026-12-22 13:40</a>, 2 nights");
+    says("/nights", "rto.first_success_max is 92.2 ms");
+    says("/collections", "THRESHOLD MISSED");
+    says("/?verdict=missed", &missed);
+    says(&format!("/run/{missed}"), "THRESHOLD MISSED");
+    says(
+        &format!("/run/{missed}"),
+        &format!("\"/collection/{night}\""),
+    );
+    says(&format!("/collection/{night}"), passed);
+
+    let runs = site.runs();
+    let gc = [
+        "gc",
+        "--keep-last",
+        "1",
+        "--also",
+        "suites",
+        "--delete",
+        "--runs",
+        runs.to_str().unwrap(),
+    ];
+    let (code, _, stderr) = crate::workplace::Workplace::new().run(&gc);
+    assert_eq!(code, 0, "{stderr}");
+    for path in [
+        format!("/collection/{night}"),
+        format!("/files/{night}/report.html"),
+    ] {
+        says(&path, "the run was removed");
+        assert!(!site.get(&path).body.contains(passed), "{path}");
+    }
+    says(
+        &format!("/files/{night}/{passed}/report.html"),
+        "no longer there",
+    );
+
+    fs::write(runs.join("compare-20261222T121902Z-9/compare.md"), "## a").unwrap();
+    says("/files/compare-20261222T121902Z-9/compare.md", "## a");
+}

@@ -194,7 +194,7 @@ fn recovery_observed(faults: &[FaultSummary]) -> Gate {
     });
     Gate::unless(
         unseen,
-        "every fault that stopped the service was watched by probes",
+        "every fault that took the leader or the majority away was watched by probes",
     )
 }
 

@@ -3,6 +3,8 @@
 //! A threshold is read once, before anything runs: what could never hold because of a slip in writing is an error
 //! that names the metric. A measure that a run does not have is a threshold missed, never one met: "no data"
 //! must not look like "no loss". So is one of which only a bound is known, unless the bound alone meets it.
+//!
+//! `no regression`, alone or after a comma, is not judged of one run but [over the nights](super::regression).
 
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric, Unit};
@@ -16,7 +18,62 @@ use text::{similar, units};
 /// Thresholds by the name of their metric.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(transparent)]
-pub struct Expectations(BTreeMap<String, Threshold>);
+pub struct Expectations(BTreeMap<String, Expected>);
+
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(transparent)]
+struct Expected {
+    text: String,
+    #[serde(skip)]
+    fixed: Option<Threshold>,
+}
+
+const NO_REGRESSION: &str = "no regression";
+
+/// If `no regression` is among what is expected: the day from which nights count, as their names begin. Empty: all count.
+pub(super) fn no_regression_since(expected: &str) -> Option<String> {
+    let mut parts = expected.split(',');
+    let rest = parts.find_map(|part| part.trim().strip_prefix(NO_REGRESSION))?;
+    Some(rest.chars().filter(char::is_ascii_digit).collect())
+}
+
+impl Expected {
+    fn parse(text: &str, unit: Unit) -> Result<Self, String> {
+        let (mut parts, mut fixed) = (Vec::new(), None);
+        let plain = |part: &str| {
+            Vec::from_iter(part.split_whitespace())
+                .join(" ")
+                .to_lowercase()
+        };
+        let (relative, others): (Vec<&str>, Vec<&str>) = text
+            .split(',')
+            .partition(|part| plain(part).starts_with("no"));
+        if !others.is_empty() {
+            // Together again: `1,000` is a slip, not two thresholds.
+            let threshold = Threshold::parse(&others.join(","), unit)?;
+            parts.push(threshold.text.clone());
+            fixed = Some(threshold);
+        }
+        for part in relative.into_iter().map(plain) {
+            let day = |rest: &str| {
+                rest.strip_prefix(" since ")?
+                    .parse::<jiff::civil::Date>()
+                    .ok()
+            };
+            parts.push(match part.strip_prefix(NO_REGRESSION).map(|rest| (rest, day(rest))) {
+                Some(("", _)) => part,
+                Some((_, Some(day))) => format!("{NO_REGRESSION} since {day}"),
+                _ => return Err(format!(
+                    "{part:?} is no threshold; expected \"{NO_REGRESSION}\" or \"{NO_REGRESSION} since 2026-01-31\""
+                )),
+            });
+        }
+        Ok(Self {
+            text: parts.join(", "),
+            fixed,
+        })
+    }
+}
 
 /// What a measure must be.
 #[derive(Clone, Debug, PartialEq)]
@@ -56,7 +113,7 @@ impl Expectations {
         for (name, text) in written {
             let metric = Metric::by_name(name).ok_or_else(|| unknown(name))?;
             let threshold =
-                Threshold::parse(text, metric.unit).map_err(|error| format!("{name}: {error}"))?;
+                Expected::parse(text, metric.unit).map_err(|error| format!("{name}: {error}"))?;
             read.insert(name.to_owned(), threshold);
         }
         Ok(Self(read))
@@ -77,11 +134,11 @@ impl Expectations {
     pub fn judge(&self, results: &Results) -> Vec<Gate> {
         self.0
             .iter()
-            .map(|(name, threshold)| {
+            .filter_map(|(name, expected)| {
                 let found = Metric::by_name(name)
                     .and_then(|metric| metric.reading(results))
                     .filter(|reading| reading.known().is_finite());
-                threshold.gate(name, found)
+                Some(expected.fixed.as_ref()?.gate(name, found))
             })
             .collect()
     }
@@ -279,6 +336,26 @@ mod tests {
             gate.to_string(),
             "rto.steady_p95 is at least 1.40 s, expected < 2s"
         );
+    }
+
+    #[test]
+    fn no_regression_stands_alone_or_beside_a_threshold() {
+        for (text, is_fixed, since) in [
+            ("no regression", false, Some("")),
+            (
+                "< 5s,No  Regression since 2026-01-31",
+                true,
+                Some("20260131"),
+            ),
+            ("< 5s", true, None),
+        ] {
+            let expected = Expected::parse(text, Unit::Time).unwrap();
+            assert_eq!(expected.fixed.is_some(), is_fixed, "{text}");
+            assert_eq!(no_regression_since(&expected.text).as_deref(), since);
+        }
+        for text in ["no regresion", "no regression since May", "< 1,000"] {
+            assert!(Expected::parse(text, Unit::Count).is_err(), "{text}");
+        }
     }
 
     #[test]

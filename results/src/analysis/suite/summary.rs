@@ -1,16 +1,18 @@
 //! What a night came to: the verdict, the violations with how often they come again, the thresholds missed.
 
 use super::readings::keep;
+use super::regression::{self, Watch};
 use super::trend::Shift;
+use crate::amounts::several;
 use crate::analysis::metrics;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{median, proportion};
 use crate::records::folder::{Result, read_document, write_document};
 use crate::records::recorded::Program;
-use crate::records::suite::{Because, Ended, Night, Plan, Run, Test};
+use crate::records::suite::{Because, Ended, Night, Plan, Resolution, Run, Smallest, Test};
 use ::text::shown::capital;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// `results.json` of a night.
@@ -40,6 +42,11 @@ pub struct Summary {
     pub shifts: Vec<Shift>,
     /// In the order in which they were made.
     pub runs: Vec<Run>,
+    /// How each threshold `no regression` stands.
+    pub watched: Vec<Watch>,
+    /// Folders of its runs that are no longer there, as of when it was read.
+    #[serde(skip)]
+    pub removed: BTreeSet<String>,
 }
 
 /// The later is the worse.
@@ -78,6 +85,7 @@ pub struct Tested {
     /// Medians that fall on a run of which only a bound is known: they are at least that.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub at_least: BTreeMap<String, f64>,
+    pub resolution: Resolution,
 }
 
 /// A seed that failed.
@@ -93,6 +101,9 @@ pub struct Violation {
     /// Of the reruns.
     pub failed_again: u32,
     pub reruns: u32,
+    /// None: it was not shrunk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub smallest: Option<Smallest>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -128,8 +139,34 @@ impl Summary {
         summary
     }
 
+    /// Judges the thresholds `no regression`. `history`: the runs of all nights, this one included.
+    pub fn hold_against(&mut self, history: &[Run]) {
+        self.watched = regression::watch(self, history);
+        self.outcome = self.worst();
+        self.sentence = self.in_words();
+    }
+
+    pub fn regressed(&self) -> impl Iterator<Item = &Watch> {
+        self.watched.iter().filter(|watch| watch.since.is_some())
+    }
+
+    /// How much was done, in the words that are used wherever a night is shown.
+    pub fn size(&self) -> String {
+        let made = self.made().count();
+        let size = format!(
+            "{}, {}",
+            several(self.tests.len(), "test"),
+            several(made, "run")
+        );
+        match self.runs.len() - made {
+            0 => size,
+            reruns => format!("{size} and {}", several(reruns, "rerun")),
+        }
+    }
+
     fn worst(&self) -> Outcome {
-        let worst = self.made().map(outcome_of).max();
+        let regressed = self.regressed().map(|_| Outcome::Missed);
+        let worst = self.made().map(outcome_of).chain(regressed).max();
         // A violation that only a rerun proved is one all the same.
         let proved = self.runs.iter().any(|run| run.ended == Ended::Invalid);
         // Nothing was shown where nothing ran.
@@ -185,6 +222,11 @@ impl Summary {
             self.missed().count(),
             "run missed a threshold",
             "runs missed thresholds",
+        );
+        part(
+            self.regressed().count(),
+            "measure regressed",
+            "measures regressed",
         );
         part(
             self.count(Ended::Unknown),
@@ -272,6 +314,9 @@ fn tested(test: &Test, runs: &[Run]) -> Tested {
     let of_test = |run: &&Run| run.test == test.name && run.because != Because::Rerun;
     for run in runs.iter().filter(of_test) {
         tested.runs += 1;
+        if run.ended != Ended::Broken {
+            tested.resolution = run.resolution;
+        }
         *match run.ended {
             Ended::Valid => &mut tested.valid,
             Ended::Invalid => &mut tested.invalid,
@@ -355,6 +400,24 @@ impl fmt::Display for Outcome {
 impl Night {
     pub fn write_results(&self, summary: &Summary) -> Result<()> {
         write_document(&self.results(), summary)
+    }
+
+    /// What it came to, or has come to so far, and which of its runs are gone.
+    pub fn summary(&self) -> Result<Summary> {
+        let mut summary = match self.read_results()? {
+            Some(summary) => summary,
+            None => Summary::of(&self.header()?, self.lines()?, true, Vec::new()),
+        };
+        self.mark_removed(&mut summary);
+        Ok(summary)
+    }
+
+    pub fn mark_removed(&self, summary: &mut Summary) {
+        let runs = summary.runs.iter().map(|run| &run.run);
+        summary.removed = runs
+            .filter(|run| !self.path().join(run).exists())
+            .cloned()
+            .collect();
     }
 
     /// `None`: there are none yet.

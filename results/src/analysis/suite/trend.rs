@@ -5,11 +5,11 @@
 //! of how many series are searched.
 
 use super::summary::{Summary, Tested};
-use crate::analysis::metrics::{self, Better, Metric};
+use crate::analysis::metrics::{Better, Metric};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::change::{ChangePoint, change_points, levels};
 use crate::analysis::statistics::median;
-use crate::records::suite::{Because, Run};
+use crate::records::suite::{Because, Resolution, Run};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -37,6 +37,7 @@ pub struct Trend {
     /// Night and value, as far as that is known.
     pub points: Vec<(String, Reading)>,
     pub changes: Vec<ChangePoint>,
+    pub resolution: Resolution,
 }
 
 /// A change of level, told of.
@@ -59,6 +60,7 @@ pub struct Shift {
     pub after_at_least: bool,
     pub worse: bool,
     pub p: f64,
+    pub resolution: Resolution,
 }
 
 impl Trend {
@@ -120,6 +122,7 @@ fn of_test(test: &Tested, history: &[Run]) -> Vec<Trend> {
                 metric,
                 points: nights.collect(),
                 changes: Vec::new(),
+                resolution: test.resolution,
             }
         })
         .collect()
@@ -149,6 +152,7 @@ pub fn shifts(trends: &[Trend]) -> Vec<Shift> {
                 after_at_least: !after.is_exact(),
                 worse: rose == (trend.metric.better == Better::Lower),
                 p: change.p,
+                resolution: trend.resolution,
             })
         })
         .collect();
@@ -158,7 +162,10 @@ pub fn shifts(trends: &[Trend]) -> Vec<Shift> {
 
 impl std::fmt::Display for Shift {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let said = |value, at_least| metrics::said(Reading::new(value, at_least), &self.metric);
+        let said = |value, at_least| {
+            self.resolution
+                .said(Reading::new(value, at_least), &self.metric)
+        };
         write!(
             f,
             "{} of {} became {}: from {} to {}, since night {} ({} night{})",

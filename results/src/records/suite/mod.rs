@@ -3,7 +3,7 @@
 pub mod record;
 pub mod store;
 
-pub use record::{Because, Ended, Failing, Gate, Plan, Run, Test};
+pub use record::{Because, Blame, Ended, Failing, Gate, Plan, Resolution, Run, Smallest, Test};
 pub use store::{Night, SuiteFolder};
 
 #[deprecated(note = "it is called SuiteFolder")]

@@ -83,6 +83,49 @@ pub struct Run {
     /// UTC, RFC 3339.
     pub started: String,
     pub took_s: f64,
+    /// Whose fault it is that the run did not pass.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blame: Option<Blame>,
+    /// What was wrong with the machine meanwhile.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub trouble: String,
+    pub resolution: Resolution,
+    /// A hash of the test's load and faults: measures of runs in which it differs are not comparable. Empty: not known.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub load: String,
+}
+
+/// Where to look first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Blame {
+    Store,
+    Test,
+    Machine,
+}
+
+/// The shortest times that a run could see. 0: not known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Resolution {
+    pub probes_ms: f64,
+    pub status_ms: f64,
+}
+
+/// What shrinking made of a run: `shrink/smallest.json` in its folder.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Smallest {
+    /// The size of the run, and of the smallest that failed too, in words.
+    pub from: String,
+    pub to: String,
+    /// How often that one failed, of how many runs.
+    pub failed: u32,
+    pub runs: u32,
+    /// Nothing smaller is left to try.
+    pub finished: bool,
+    /// The command that runs it.
+    pub repeat: String,
 }
 
 /// Why a run was made.

@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 pub const SUITES: &str = "suites";
 pub const RESULTS: &str = "results.json";
 pub const HISTORY: &str = "history.jsonl";
+/// The page over all nights.
+pub const INDEX: &str = "index.html";
 pub const CORPUS: &str = "corpus.jsonl";
 
 /// All nights of one suite. While this lives, no other program works on them.
@@ -50,7 +52,6 @@ impl SuiteFolder {
     /// The newest night, if it did not finish.
     pub fn unfinished(&self) -> Result<Option<(Night, Plan)>> {
         let mut nights = nights(&self.path)?;
-        nights.sort();
         let Some(path) = nights.pop() else {
             return Ok(None);
         };
@@ -69,7 +70,6 @@ impl SuiteFolder {
         let mut runs: Vec<Run> = read_lines(&path)?.items;
         let lines = Lines::open(path)?;
         let mut nights = nights(&self.path)?;
-        nights.sort();
         // Only the newest can have been cut short since the last time.
         if let Some(newest) = nights.pop() {
             for run in Night::at(&newest).lines()? {
@@ -186,8 +186,8 @@ impl Night {
     }
 }
 
-/// Folders that hold the plan of a night.
-fn nights(place: &Path) -> Result<Vec<PathBuf>> {
+/// Folders that hold the plan of a night, the oldest first.
+pub fn nights(place: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(place).map_err(io_error("read", place))? {
         let entry = entry.map_err(io_error("read", place))?;
@@ -196,6 +196,7 @@ fn nights(place: &Path) -> Result<Vec<PathBuf>> {
             found.push(entry.path());
         }
     }
+    found.sort();
     Ok(found)
 }
 

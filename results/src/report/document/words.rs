@@ -46,6 +46,14 @@ impl Text {
         self.0.iter().map(|piece| piece.text.chars().count()).sum()
     }
 
+    /// Leads to a page of ours. The caller answers for the address.
+    pub(crate) fn leading_to(mut self, address: &str) -> Self {
+        for piece in &mut self.0 {
+            piece.link = Some(address.to_owned());
+        }
+        self
+    }
+
     /// With more, for who points at it.
     pub fn hint(mut self, hint: Option<&str>) -> Self {
         for piece in &mut self.0 {

@@ -65,7 +65,7 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
             0 => due.to_string(),
             open => format!("{due}, {open} open"),
         })
-        .meaning("Faults that stopped the service; open: no success came before the next fault or the end")
+        .meaning("Faults that took the leader or the majority away; open: no success came before the next fault or the end")
         .group("first success")
         .number("p50", |(_, kind, _)| served(kind.first_success.p50()))
         .wide(true)

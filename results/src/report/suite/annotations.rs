@@ -1,39 +1,21 @@
 //! Workflow commands of GitHub: what is bad, shown beside the build. GitHub keeps ten errors and ten warnings of a
 //! step, so the worst come first.
 
-use crate::suite::{Ended, Run, Summary};
+use crate::suite::{Outcome, Summary};
 use text::shown::annotation;
 
 /// One command a line.
 pub fn render(summary: &Summary) -> String {
     let mut text = String::new();
-    for violation in &summary.violations {
-        let mut message = violation.reason.clone();
-        if let Some(again) = violation.reproduction() {
-            message = format!("{message}\n{again}");
-        }
-        message = format!("{message}\nrepeat: {}", violation.repeat);
-        let title = format!(
-            "{}: violation in {}, seed {}",
-            summary.name, violation.test, violation.seed
-        );
-        text += &annotation("error", &title, &message);
-    }
-    for run in summary.made().filter(|run| run.ended == Ended::Broken) {
-        text += &of_run("error", summary, run, "could not be made", &run.reason);
-    }
-    for run in summary.missed() {
-        let missed: Vec<String> = run.missed().map(ToString::to_string).collect();
-        text += &of_run(
-            "error",
-            summary,
-            run,
-            "threshold missed",
-            &missed.join("\n"),
-        );
-    }
-    for run in summary.made().filter(|run| run.ended == Ended::Unknown) {
-        text += &of_run("warning", summary, run, "proved nothing", &run.reason);
+    for red in summary.reds() {
+        let (level, what) = match red.outcome {
+            Outcome::Invalid => ("error", "violation in"),
+            Outcome::Broken => ("error", "could not be made:"),
+            Outcome::Missed => ("error", "threshold missed:"),
+            Outcome::Unknown | Outcome::Valid => ("warning", "proved nothing:"),
+        };
+        let title = format!("{}: {what} {}", summary.name, red.test);
+        text += &annotation(level, &title, &red.lines());
     }
     for shift in summary.shifts.iter().filter(|shift| shift.worse) {
         let title = format!("{}: {} became worse", summary.name, shift.metric);
@@ -42,15 +24,11 @@ pub fn render(summary: &Summary) -> String {
     text
 }
 
-fn of_run(level: &str, summary: &Summary, run: &Run, what: &str, message: &str) -> String {
-    let title = format!("{}: {what}: {}, seed {}", summary.name, run.test, run.seed);
-    annotation(level, &title, message)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::analysis::suite::summary::tests::{plan, run};
+    use crate::suite::{Ended, Run};
 
     #[test]
     fn each_is_one_line_whatever_the_reason_says() {
@@ -61,7 +39,7 @@ mod tests {
         let summary = Summary::of(&plan(&[]), runs, false, Vec::new());
         assert_eq!(
             render(&summary),
-            "::error title=nightly%3A violation in a%2C seed 2::100 %25 bad%0A::set-env name=x::y%0Arepeat: \
+            "::error title=nightly%3A violation in a::[store] 100 %25 bad%0A::set-env name=x::y%0Aseed 2%0Arepeat: \
              shakedown test a.yaml --seed 2\n"
         );
     }

@@ -1,53 +1,82 @@
 //! All that is said of a suite's night: the verdict first, then what is wrong with the command that repeats it, then the
 //! tests with their thresholds, then the nights before.
 
+use super::Links;
 use crate::amounts::duration;
-use crate::analysis::metrics::{self, Metric, reading};
+use crate::analysis::metrics::{self, Metric};
 use crate::report::document::{
-    Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, below, footer, good, report_of,
-    strong, texts,
+    Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, below, footer, good, strong,
+    texts,
 };
 use crate::report::plots;
-use crate::suite::summary::{Outcome, Summary, Tested, Violation};
+use crate::suite::reds::Red;
+use crate::suite::summary::{Outcome, Summary, Tested};
 use crate::suite::trend::Trend;
-use crate::suite::{Because, Ended, Run};
+use crate::suite::{Because, Ended};
 use ::text::shown::capital;
 
 /// `trends`: none where nobody looked over the nights. Links lead to the reports of the runs, below the night's folder.
 pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
-    let tone = match summary.outcome {
+    linked(summary, trends, Links::Night)
+}
+
+fn tone(outcome: Outcome) -> Tone {
+    match outcome {
         Outcome::Valid => Tone::Good,
         Outcome::Unknown => Tone::Doubt,
         Outcome::Missed | Outcome::Invalid | Outcome::Broken => Tone::Bad,
-    };
+    }
+}
+
+/// A night that has not come to its end is not green.
+pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
+    match summary.outcome {
+        Outcome::Valid if !summary.finished => (Tone::Doubt, "valid so far".into()),
+        outcome => (tone(outcome), outcome.to_string()),
+    }
+}
+
+pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) -> Document {
     let seconds: f64 = summary.runs.iter().map(|run| run.took_s).sum();
     let facts = Facts::default()
         .with("night", &summary.night)
         .with(
-            "runs",
-            format!("{} in {}", summary.runs.len(), duration(seconds * 1e3)),
+            "made",
+            format!("{} in {}", summary.size(), duration(seconds * 1e3)),
         )
         .with("seed", summary.seed)
         .with("started", &summary.started)
         .with_any("program", summary.program.as_ref());
     let going_on = !summary.finished && !summary.resume.is_empty();
+    let reds = summary.reds();
+    let of = |outcome| reds.iter().filter(move |red| red.outcome == outcome);
+    let listed = |id, title, outcome| {
+        let lines = of(outcome).map(|red| match red.run {
+            Some(run) => {
+                strong(red.test)
+                    + format!(", seed {}: {red} ", run.seed)
+                    + links.run(summary, &run.run)
+            }
+            None => strong(red.test) + format!(": {red}"),
+        });
+        Section::new(id, title).say(Block::List(lines.collect()))
+    };
     let sections = [
-        Section::new("violations", "Violations").say_all(summary.violations.iter().map(card)),
-        bad_runs("missed", "Thresholds missed", summary.missed(), |run| {
-            let missed: Vec<String> = run.missed().map(ToString::to_string).collect();
-            missed.join("; ")
-        }),
-        ended(summary, Ended::Broken, "broken", "Could not be made"),
-        ended(summary, Ended::Unknown, "unknown", "Proved nothing"),
+        Section::new("violations", "Violations")
+            .say_all(of(Outcome::Invalid).map(|red| card(summary, red, links))),
+        listed("missed", "Thresholds missed", Outcome::Missed),
+        listed("broken", "Could not be made", Outcome::Broken),
+        listed("unknown", "Proved nothing", Outcome::Unknown),
         missing(summary),
         tests(summary),
+        watched(summary),
         over_nights(summary, trends),
-        runs(summary),
+        runs(summary, links),
         method(),
     ];
     Document {
         title: format!("{} {}", summary.name, summary.night),
-        verdict: Some((tone, summary.outcome.to_string())),
+        verdict: Some(verdict(summary)),
         heading: summary.name.as_str().into(),
         said: texts(std::iter::once(&summary.sentence).chain(&summary.remarks)),
         facts,
@@ -61,46 +90,34 @@ pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
     }
 }
 
-fn card(violation: &Violation) -> Card {
-    let again = violation
-        .reproduction()
-        .map_or("It was not run again.".to_owned(), |again| {
-            capital(&again) + "."
-        });
-    let folder = violation.repeat.split_whitespace().nth(2);
-    let folder = folder.and_then(|spec| spec.strip_suffix("/spec.yaml"));
-    let smaller =
-        folder.map(|folder| ("make it smaller with", format!("shakedown shrink {folder}")));
-    let commands = [("repeat with", violation.repeat.clone())]
+pub(super) fn card(summary: &Summary, red: &Red, links: Links) -> Card {
+    let details = red
+        .details()
         .into_iter()
-        .chain(smaller);
+        .map(|said| Block::Says((capital(&said) + ".").into()));
+    let run = red.run.map_or("", |run| &run.run);
+    // They name files of the run.
+    let commands = red
+        .commands()
+        .into_iter()
+        .filter(|_| !summary.removed.contains(run));
     let commands = commands.map(|(what, command)| Block::Command(what, command));
+    let seed = red.run.map(|run| format!(", seed {}", run.seed));
     Card {
-        verdict: (Tone::Bad, "invalid".into()),
-        name: format!("{}, seed {}", violation.test, violation.seed),
+        verdict: (tone(red.outcome), red.outcome.to_string()),
+        name: red.test.to_owned() + &seed.unwrap_or_default(),
         meaning: None,
-        said: violation.reason.as_str().into(),
-        blocks: std::iter::once((Text::from(again) + " " + report_of(&violation.run)).into())
-            .chain(commands)
-            .collect(),
+        said: strong(format!("[{}] ", red.blame)) + &red.reason + " " + links.run(summary, run),
+        blocks: details.chain(commands).collect(),
     }
 }
 
-fn bad_runs<'a>(
-    id: &'static str,
-    title: &str,
-    runs: impl Iterator<Item = &'a Run>,
-    why: impl Fn(&Run) -> String,
-) -> Section {
-    let runs = runs.map(|run| {
-        strong(&run.test) + format!(", seed {}: {} ", run.seed, why(run)) + report_of(&run.run)
-    });
-    Section::new(id, title).say(Block::List(runs.collect()))
-}
-
-fn ended(summary: &Summary, ended: Ended, id: &'static str, title: &str) -> Section {
-    let runs = summary.made().filter(|run| run.ended == ended);
-    bad_runs(id, title, runs, |run| run.reason.clone())
+/// Those that regressed are among the thresholds missed.
+fn watched(summary: &Summary) -> Section {
+    let watched = summary.watched.iter().filter(|watch| watch.since.is_none());
+    let lines = watched
+        .map(|watch| strong(&watch.test) + format!(", {}: {}", watch.metric, watch.sentence));
+    Section::new("watched", "Against earlier nights").say(Block::List(lines.collect()))
 }
 
 fn missing(summary: &Summary) -> Section {
@@ -136,7 +153,14 @@ fn tests(summary: &Summary) -> Section {
     };
     let mut rows = Rows::of(&summary.tests)
         .text("test", |test| &test.name)
-        .text("runs", |test| outcomes(test));
+        .text("runs", |test| {
+            let missed =
+                !test.missed.is_empty() || summary.regressed().any(|watch| watch.test == test.name);
+            match missed {
+                true => outcomes(test) + ", " + bad(Outcome::Missed),
+                false => outcomes(test),
+            }
+        });
     for metric in metrics::ALL
         .iter()
         .filter(|metric| expected(metric) || usual(metric))
@@ -170,7 +194,7 @@ fn outcomes(test: &Tested) -> Text {
 fn cell(test: &Tested, metric: &Metric) -> Text {
     let expected = test.expect.get(metric.name);
     let found = match (test.median(metric.name), expected) {
-        (Some(median), _) => reading(median, metric.unit).into(),
+        (Some(median), _) => test.resolution.shown(median, metric).into(),
         (None, Some(_)) if test.runs > 0 => bad("not measured"),
         (None, _) => "-".into(),
     };
@@ -212,9 +236,8 @@ fn over_nights(summary: &Summary, trends: Option<&[Trend]>) -> Section {
         .more_all(same)
 }
 
-fn runs(summary: &Summary) -> Section {
+fn runs(summary: &Summary, links: Links) -> Section {
     let rows = Rows::of(&summary.runs)
-        .number("run", |run| run.number)
         .text("test", |run| &run.test)
         .text("seed", |run| run.seed)
         .text("ended", |run| {
@@ -232,9 +255,9 @@ fn runs(summary: &Summary) -> Section {
         .text("why", |run| match run.because {
             Because::Planned => "",
             Because::Corpus => "failed before",
-            Because::Rerun => "again",
+            Because::Rerun => "rerun",
         })
-        .text("report", |run| report_of(&run.run))
+        .text("report", |run| links.run(summary, &run.run))
         .faint(|run| run.because == Because::Rerun);
     Section::new("runs", "Runs").more(rows)
 }
@@ -245,5 +268,7 @@ fn method() -> Section {
          again to state how often it fails; runs that pass then change nothing, and the interval is that of Clopper and \
          Pearson. A trend has one value a night, the median of the planned runs of the test; its level changed where ranks \
          before and after differ more than in shuffled orders of the same values (after Pettitt, at 5 % for all series of \
-         the page together, but no stricter than 1 in 1,000 each), by at least 2 %.")
+         the page together, but no stricter than 1 in 1,000 each), by at least 2 %. A measure regressed if its \
+         latest three or seven nights are at least 10 % worse than those before, and chance does that to any measure of the \
+         suite in at most 1 of 1,000 nights.")
 }

@@ -1,89 +1,88 @@
-//! `junit.xml` of a night: one test case for each run, reruns left out.
+//! `junit.xml` of a night: one test case for each test, under the same name every night, so that build servers can follow it.
 //!
 //! A violation and a missed threshold are failures. A run that proved nothing or could not be made is an error, not
-//! a skipped one: build servers show skipped as fine. Skipped are the planned runs of a night that was cut short,
-//! which is red by its exit code.
+//! a skipped one: build servers show skipped as fine. Skipped is a test whose runs were not all made; a night that has not
+//! come to its end has an error of its own.
 
 use crate::report::junit::{Case, Document, Problem, Severity};
-use crate::suite::{Because, Ended, Run, Summary};
+use crate::suite::reds::Red;
+use crate::suite::summary::{Tested, outcome_of};
+use crate::suite::{Because, Outcome, Summary};
 
 pub fn render(summary: &Summary) -> String {
-    let class = |test: &str| format!("{}.{test}", summary.name);
-    let made = summary.made().map(|run| Case {
-        class: class(&run.test),
-        name: title(run),
-        seconds: Some(run.took_s),
-        problem: problem(summary, run),
-    });
-    let missing = summary.missing.iter().map(|missing| Case {
-        class: class(&missing.test),
-        name: format!("{} seed {}", missing.test, missing.seed),
+    let reds = summary.reds();
+    let tests = summary.tests.iter().map(|test| case(summary, test, &reds));
+    let unfinished = (!summary.finished).then(|| Case {
+        class: summary.name.clone(),
+        name: "the night ran to its end".into(),
         seconds: None,
         problem: Some(Problem {
-            severity: Severity::Skipped,
-            kind: "",
-            message: "the night ended before this run".into(),
+            severity: Severity::Error,
+            kind: "unfinished",
+            message: format!(
+                "night {} did not finish; go on with: {}",
+                summary.night, summary.resume
+            ),
             text: String::new(),
         }),
+        output: summary.remarks.join("\n"),
     });
     Document {
         name: summary.name.clone(),
         started: Some(summary.started.clone()),
-        seconds: summary.made().map(|run| run.took_s).sum(),
+        seconds: summary.made().fold(0.0, |all, run| all + run.took_s),
         properties: vec![
             ("night", summary.night.clone()),
             ("seed", summary.seed.to_string()),
             ("outcome", summary.outcome.to_string()),
+            ("made", summary.size()),
             ("version", summary.version.clone()),
         ],
-        cases: made.chain(missing).collect(),
+        cases: tests.chain(unfinished).collect(),
     }
     .render()
 }
 
-fn problem(summary: &Summary, run: &Run) -> Option<Problem> {
-    let missed: Vec<String> = run.missed().map(ToString::to_string).collect();
-    let mut lines = Vec::new();
-    let violation = summary
-        .violations
-        .iter()
-        .find(|violation| (&violation.test, violation.seed) == (&run.test, run.seed));
-    if run.ended == Ended::Invalid {
-        lines.extend(violation.and_then(|violation| violation.reproduction()));
-    }
-    lines.extend(missed.iter().map(|gate| format!("missed: {gate}")));
-    if !run.repeat.is_empty() {
-        lines.push(format!("repeat: {}", run.repeat));
-    }
-    if !run.run.is_empty() {
-        lines.push(format!("report: {}/report.html", run.run));
-    }
-    let (severity, kind, message) = match run.ended {
-        Ended::Invalid => (Severity::Failure, "violation", run.reason.clone()),
-        Ended::Broken => (Severity::Error, "broken", run.reason.clone()),
-        // What is known to be bad stands before what is not known.
-        Ended::Valid | Ended::Unknown if !missed.is_empty() => {
-            (Severity::Failure, "threshold", missed.join("; "))
+fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
+    let runs = || summary.made().filter(|run| run.test == test.name);
+    let missing = || summary.missing.iter().filter(|run| run.test == test.name);
+    let reds: Vec<&Red> = reds.iter().filter(|red| red.test == test.name).collect();
+    let failed = reds.first().map(|worst| {
+        let (severity, kind) = match worst.outcome {
+            Outcome::Invalid => (Severity::Failure, "violation"),
+            Outcome::Missed => (Severity::Failure, "threshold"),
+            Outcome::Broken => (Severity::Error, "broken"),
+            Outcome::Unknown | Outcome::Valid => (Severity::Error, "unknown"),
+        };
+        let text = Vec::from_iter(reds.iter().map(|red| red.lines())).join("\n\n");
+        Problem {
+            severity,
+            kind,
+            message: worst.to_string(),
+            text,
         }
-        Ended::Unknown => (Severity::Error, "unknown", run.reason.clone()),
-        Ended::Valid => return None,
-    };
-    if severity == Severity::Failure && run.ended == Ended::Unknown {
-        lines.insert(0, format!("unknown: {}", run.reason));
-    }
-    Some(Problem {
-        severity,
-        kind,
-        message,
-        text: lines.join("\n"),
-    })
-}
-
-/// The same every night where the seed is, so that servers can follow a test case.
-fn title(run: &Run) -> String {
-    match run.because {
-        Because::Corpus => format!("{} seed {} (failed before)", run.test, run.seed),
-        _ => format!("{} seed {}", run.test, run.seed),
+    });
+    let skipped = (test.runs == 0 || missing().next().is_some()).then(|| Problem {
+        severity: Severity::Skipped,
+        kind: "",
+        message: "the night ended before its runs were made".into(),
+        text: String::new(),
+    });
+    let made = runs().map(|run| {
+        let before = if run.because == Because::Corpus {
+            " (failed before)"
+        } else {
+            ""
+        };
+        format!("seed {}{before}: {} {}", run.seed, outcome_of(run), run.run)
+    });
+    let seeds = made.chain(missing().map(|run| format!("seed {}: not made", run.seed)));
+    Case {
+        class: format!("{}.{}", summary.name, test.name),
+        name: test.name.clone(),
+        seconds: runs().map(|run| run.took_s).reduce(|a, b| a + b),
+        problem: failed.or(skipped),
+        output: Vec::from_iter(seeds).join("\n"),
     }
 }
 
@@ -91,7 +90,7 @@ fn title(run: &Run) -> String {
 mod tests {
     use super::*;
     use crate::analysis::suite::summary::tests::{plan, run};
-    use crate::suite::Gate;
+    use crate::suite::{Ended, Gate, Run};
 
     fn night() -> Summary {
         let missed = Gate {
@@ -112,12 +111,18 @@ mod tests {
             Run {
                 gates: vec![missed],
                 reason: "fine & <good>".into(),
-                ..run(5, "b", 4, Ended::Valid)
+                ..run(5, "c", 4, Ended::Valid)
             },
-            run(6, "b", 5, Ended::Broken),
+            run(6, "d", 5, Ended::Broken),
         ];
         Summary::of(
-            &plan(&[("a", &[1, 2]), ("b", &[3, 4, 5, 6])]),
+            &plan(&[
+                ("a", &[1, 2]),
+                ("b", &[3]),
+                ("c", &[4]),
+                ("d", &[5]),
+                ("e", &[6]),
+            ]),
             runs,
             true,
             Vec::new(),
@@ -128,18 +133,20 @@ mod tests {
     fn violations_and_missed_thresholds_fail_and_doubt_is_an_error() {
         let xml = render(&night());
         assert!(
-            xml.contains("tests=\"6\" failures=\"2\" errors=\"2\" skipped=\"1\" time=\"62.500\""),
+            xml.contains("tests=\"6\" failures=\"2\" errors=\"3\" skipped=\"1\" time=\"62.500\""),
             "{xml}"
         );
         crate::report::junit::tests::assert_strict_servers_take(&xml);
         assert!(xml.contains(
-            "<failure type=\"violation\" message=\"invalid because\">failed again in 1 of 1 reruns"
+            "message=\"[store] invalid because\">[store] invalid because\nseed 2\nfailed again in 1 of 1 reruns"
         ));
         assert!(xml.contains("repeat: shakedown test a.yaml --seed 2"));
-        assert!(xml.contains("<failure type=\"threshold\" message=\"rto.steady_p95 is 6.10 s, expected &lt; 5s\">"), "{xml}");
+        assert!(xml.contains("<failure type=\"threshold\" message=\"[store] rto.steady_p95 is 6.10 s, expected &lt; 5s\">"), "{xml}");
         assert!(xml.contains("<error type=\"unknown\""));
         assert!(xml.contains("<error type=\"broken\""));
-        assert!(xml.contains("name=\"b seed 6\">\n      <skipped"));
+        assert!(xml.contains("name=\"e\">\n      <skipped"));
+        assert!(xml.contains("<error type=\"unfinished\""));
+        assert!(xml.contains("classname=\"nightly.a\" name=\"a\" "));
         assert_eq!(xml.matches("<testcase").count(), 6);
     }
 }

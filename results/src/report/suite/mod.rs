@@ -3,10 +3,14 @@
 pub mod annotations;
 mod document;
 pub mod junit;
+mod links;
+pub mod nights;
 mod plan;
 
 use crate::suite::Summary;
 pub use document::document;
+pub(crate) use document::{linked, verdict};
+pub use links::Links;
 
 /// A night as a page.
 pub mod page {

@@ -47,7 +47,14 @@ fn faults(spec: &Value) -> String {
 
 fn few(seeds: &[u64]) -> String {
     match seeds {
-        [first, _, .., last] => format!("{first} to {last}"),
+        [first, _, .., last]
+            if seeds
+                .windows(2)
+                .all(|pair| pair[0].checked_add(1) == Some(pair[1])) =>
+        {
+            format!("{first} to {last}")
+        }
+        [a, b, c, more @ ..] if more.len() > 1 => format!("{a}, {b}, {c} and {} more", more.len()),
         seeds => {
             let shown: Vec<String> = seeds.iter().map(u64::to_string).collect();
             shown.join(", ")
@@ -57,8 +64,15 @@ fn few(seeds: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::faults;
+    use super::{faults, few};
     use serde_json::json;
+
+    #[test]
+    fn only_seeds_that_count_up_are_a_range() {
+        assert_eq!(few(&[1, 2, 3]), "1 to 3");
+        assert_eq!(few(&[42, 7, 3]), "42, 7, 3");
+        assert_eq!(few(&[1, 5, 6, 7, 8]), "1, 5, 6 and 2 more");
+    }
 
     #[test]
     fn a_schedule_says_which_faults_there_are_in_place_of_the_kinds_to_draw() {

@@ -73,3 +73,45 @@ fn a_night_with_many_failures_stays_short() {
     let text = markdown::render(&summary, "f");
     assert!(text.contains("- and 150 more"), "{text}");
 }
+
+#[test]
+fn a_time_too_short_to_be_seen_and_the_number_of_runs_are_said_as_elsewhere() {
+    let mut quick = run(1, "a", 1, Ended::Invalid);
+    quick.metrics.insert("rto.first_success_p50".into(), 0.0);
+    quick.resolution.probes_ms = 20.0;
+    let again = Run {
+        because: crate::suite::Because::Rerun,
+        ..quick.clone()
+    };
+    let page = night(vec![quick, again]);
+    assert!(page.contains(">&lt; 20 ms<") && !page.contains(">0 ms<"));
+    assert!(page.contains("1 test, 1 run and 1 rerun"));
+}
+
+#[test]
+fn a_test_is_failing_since_the_first_red_night_after_it_last_passed() {
+    let (red, green) = (Some(Ended::Invalid), Some(Ended::Valid));
+    let nights = [
+        (6, None),
+        (5, red),
+        (4, None),
+        (3, red),
+        (2, green),
+        (1, red),
+    ]
+    .map(|(day, ended)| {
+        let runs = Vec::from_iter(ended.map(|ended| run(1, "a", 1, ended)));
+        Summary {
+            started: format!("2026-01-0{day}T02:00:00Z"),
+            ..Summary::of(&plan(&[("a", &[1])]), runs, false, Vec::new())
+        }
+    });
+    let text = super::nights::document("s", &nights, super::Links::Nowhere).terminal(false);
+    for said in [
+        "UNKNOWN: Last night has not finished",
+        "[store] invalid because",
+        "Failing since 2026-01-03 02:00, 2 nights. It last passed 2026-01-02 02:00; it failed in 3 of 4 nights.",
+    ] {
+        assert!(text.contains(said), "{text}");
+    }
+}

@@ -1,6 +1,10 @@
 //! Folders that hold many runs and say something of them together: sweeps, suites and comparisons of builds.
 
 use super::{Section, encoded, page};
+use crate::amounts::several;
+use crate::report::document::badged;
+use crate::report::suite::verdict;
+use crate::suite::Summary;
 use maud::{Markup, html};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +25,10 @@ pub struct Collection {
     pub runs: usize,
     /// UTC, to the second.
     pub changed: String,
+    /// Of a night, what it came to.
+    pub night: Option<Summary>,
+    /// The Markdown that lies beside its page.
+    pub markdown: Option<&'static str>,
 }
 
 impl Kind {
@@ -45,20 +53,21 @@ pub fn render(collections: &[Collection]) -> String {
             p { "Make one with " code { "shakedown sweep" } " or " code { "shakedown suite" } "." }
         } @else {
             form #compare method="get" action="/compare" {
-                div.scroll { table.fit {
+                div.scroll { table.runs {
                     thead { tr {
                         th title="base of a comparison" { "base" } th title="new in a comparison" { "new" }
-                        th { "kind" } th { "folder" } th.n { "runs" } th { "changed, UTC" } th { "report" }
+                        th { "kind" } th { "verdict" } th { "folder" } th { "made" } th { "changed, UTC" } th { "report" }
                     } }
                     tbody { @for collection in shown {
                         tr data-run {
                             td { (tick("base", collection)) }
                             td { (tick("new", collection)) }
                             td { (collection.kind.word()) }
+                            td { @if let Some((tone, word)) = collection.night.as_ref().map(verdict) { (badged(tone, word)) } }
                             td { a href={ "/collection/" (collection.id) } { (collection.id) } }
-                            td.n { (collection.runs) }
+                            td { (collection.night.as_ref().map_or_else(|| several(collection.runs, "run"), Summary::size)) }
                             td { (collection.changed) }
-                            td { @if collection.report.is_some() { "yes" } @else { "not yet" } }
+                            td data-name="report" { @if collection.report.is_some() { "yes" } @else { "not yet" } }
                         }
                     } }
                 } }
@@ -101,7 +110,12 @@ fn framed(collection: &Collection) -> Markup {
         @match collection.report {
             None => p.reason { "It has no report yet: it goes on, or was interrupted." },
             Some(report) => {
-                p { a.button href={ "/files/" (collection.id) "/" (report) } { "Open the report" } }
+                nav.actions {
+                    a.button href={ "/files/" (collection.id) "/" (report) } { "Open the report" }
+                    // Links in the report lead on within its frame.
+                    a href={ "/collection/" (collection.id) } { "Back to the report of the " (collection.kind.word()) }
+                    @if let Some(file) = collection.markdown { a href={ "/files/" (collection.id) "/" (file) } { (file) } }
+                }
                 iframe.report src={ "/files/" (collection.id) "/" (report) } title="Its report"
                     sandbox="allow-scripts allow-top-navigation-by-user-activation" {}
             }

@@ -2,7 +2,7 @@
 
 use super::row::{Row, State};
 use super::{Section, encoded, page};
-use crate::amounts::{count, duration};
+use crate::amounts::{count, duration, several};
 use maud::{Markup, html};
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ impl Filter {
 
     fn lets(&self, row: &Row) -> bool {
         let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
-        is(&self.verdict, row.state.word())
+        is(&self.verdict, row.word())
             && is(&self.system, &row.system)
             && is(&self.name, &row.name)
             && self
@@ -79,6 +79,7 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
     let pages = shown.len().div_ceil(ROWS).max(1);
     let number = filter.page.min(pages);
     let here = &shown[(number - 1) * ROWS..(number * ROWS).min(shown.len())];
+    let reruns = shown.iter().filter(|row| row.is_rerun).count();
     let content = html! {
         h1 { "Runs" }
         @if rows.is_empty() {
@@ -87,8 +88,9 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
         } @else {
             (form(rows, filter))
             p.lead role="status" {
-                @if filter.is_set() { (count(shown.len() as u64)) " of " (count(rows.len() as u64)) " runs" }
-                @else { (count(rows.len() as u64)) @if rows.len() == 1 { " run" } @else { " runs" } }
+                @if filter.is_set() { (count((shown.len() - reruns) as u64)) " of " }
+                (several(rows.iter().filter(|row| !row.is_rerun).count(), "run"))
+                @if reruns > 0 { " and " (several(reruns, "rerun")) }
                 @if pages > 1 { ", page " (number) " of " (pages) }
             }
             @if here.is_empty() { p { "No run is like that. " a href="/" { "Show all" } } }
@@ -108,7 +110,7 @@ fn form(rows: &[Row], filter: &Filter) -> Markup {
     html! {
         form.filter method="get" action="/" role="search" {
             label { "Search" input #search type="search" name="q" value=(filter.search) placeholder="name, seed, fault ..."; }
-            (choice("verdict", "Verdict", State::WORDS, &filter.verdict))
+            (choice("verdict", "Verdict", State::WORDS.into_iter().chain([Row::MISSED]), &filter.verdict))
             (choice("system", "System", different(|row| &row.system), &filter.system))
             (choice("name", "Name", different(|row| &row.name), &filter.name))
             button { "Show" }
@@ -166,8 +168,8 @@ fn line(row: &Row) -> Markup {
         tr data-run {
             td { (tick("base")) }
             td { (tick("new")) }
-            td { (row.state.badge()) }
-            td.title { a href={ "/run/" (row.id) } { (row.name) } @if let Some(seed) = row.seed { small { " seed " (seed) } } }
+            td { (row.badge()) }
+            td.title { a href={ "/run/" (row.id) } { (row.name) } @if let Some(seed) = row.seed { small { " seed " (seed) @if row.is_rerun { ", rerun" } } } }
             td { (row.began()) }
             td data-name="system" { (row.system) }
             td data-name="environment" { (row.environment) }

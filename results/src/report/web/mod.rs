@@ -2,7 +2,8 @@
 //!
 //! [`row`] is what a list knows of a run, [`list`] shows many, [`run`] one; [`follow`] gathers what a run that
 //! goes on has written so far and [`live`] shows it; [`comparison`] and [`trend`] look over several runs,
-//! [`collections`] has sweeps and suites. Nothing here reads files, clocks or the network.
+//! [`collections`] has sweeps and suites, [`nights`] what a suite came to.
+//! Nothing here reads files, clocks or the network.
 //!
 //! Every page works without scripts. Style and scripts are files of their own ([`asset`]), so that the policy of
 //! the pages can forbid everything inline.
@@ -12,6 +13,7 @@ pub mod comparison;
 pub mod follow;
 pub mod list;
 pub mod live;
+pub mod nights;
 pub mod row;
 pub mod run;
 pub mod trend;
@@ -53,6 +55,7 @@ pub enum Section {
     Trend,
     Collections,
     Elsewhere,
+    Nights,
 }
 
 /// A page around its content.
@@ -63,6 +66,7 @@ pub(crate) fn page(title: &str, place: Section, content: Markup) -> String {
 pub(crate) fn with_head(title: &str, place: Section, more: Markup, content: Markup) -> String {
     let links = [
         ("Runs", "/", Section::Runs),
+        ("Nights", "/nights", Section::Nights),
         ("Trend", "/trend", Section::Trend),
         ("Sweeps and suites", "/collections", Section::Collections),
     ];
@@ -116,6 +120,17 @@ pub fn refused(title: &str, why: &str) -> String {
         p { a href="/" { "All runs" } }
     };
     page(title, Section::Elsewhere, content)
+}
+
+/// In place of the report of a run that is gone. It needs nothing besides itself, since it may be shown in a frame.
+pub fn removed(run: &str) -> String {
+    let content = html! { header {
+        h1 { "This run is no longer there" }
+        p.repeat { code { (run) } }
+        p.reason { "Old runs are removed by " code { "shakedown gc" } ". Their suite or sweep keeps verdicts and measures." }
+        p { a href="/collections" target="_top" { "Sweeps and suites" } }
+    } };
+    crate::report::document::page("Removed", content, None)
 }
 
 /// A value in an address, so that it stays one value.

@@ -4,7 +4,8 @@ use crate::analysis::measure::Results;
 use crate::analysis::statistics::censored::Reading;
 use crate::metrics;
 use crate::records::recorded::Run;
-use crate::report::document::badge;
+use crate::report::document::{Tone, badge, badged};
+use crate::suite::{Outcome, Resolution};
 use checker::Validity;
 use maud::{Markup, html};
 
@@ -34,6 +35,11 @@ pub struct Row {
     /// UTC, RFC 3339; empty if not known.
     pub started: String,
     pub measured: Option<Measured>,
+    /// The folder of the night that it belongs to.
+    pub night: Option<String>,
+    /// What that night holds against it beyond its own verdict.
+    pub missed: Option<String>,
+    pub is_rerun: bool,
 }
 
 /// The figures of a judged run.
@@ -47,6 +53,7 @@ pub struct Measured {
     pub load_seconds: f64,
     /// In the order of [`metrics::ALL`].
     pub metrics: Vec<Option<Reading>>,
+    pub resolution: Resolution,
 }
 
 impl State {
@@ -88,10 +95,27 @@ impl State {
 }
 
 impl Row {
+    pub(crate) const MISSED: &'static str = "missed";
+
+    /// The word by which lists are filtered.
+    pub(crate) fn word(&self) -> &'static str {
+        self.missed
+            .as_ref()
+            .map_or(self.state.word(), |_| Self::MISSED)
+    }
+
+    pub(crate) fn badge(&self) -> Markup {
+        match &self.missed {
+            Some(why) => html! { span title=(why) { (badged(Tone::Bad, Outcome::Missed)) } },
+            None => self.state.badge(),
+        }
+    }
+
     /// A run with results.
     pub fn judged(id: &str, results: &Results) -> Self {
         let effective = results.faults.iter().filter(|fault| fault.effective);
         let measured = Measured {
+            resolution: Resolution::of(results),
             faults: results.faults.len(),
             faults_effective: effective.count(),
             rto: results.restored_as(results.rto.all.first_success.p50()),
@@ -129,6 +153,9 @@ impl Row {
             seed: (!run.system.is_empty()).then_some(run.seed),
             started: run.started.clone(),
             measured: None,
+            night: None,
+            missed: None,
+            is_rerun: false,
         }
     }
 

@@ -4,8 +4,10 @@ use super::row::{Row, State};
 use super::{Section, encoded, page};
 use crate::amounts::size;
 use crate::analysis::measure::Results;
+use crate::report::document::Tone;
 use crate::report::plots::Plots;
 use crate::report::run;
+use crate::suite::Outcome;
 use maud::{Markup, html};
 
 /// A file of a run that may be fetched.
@@ -21,6 +23,7 @@ pub fn render(row: &Row, results: Option<&Results>, files: &[File]) -> String {
     let has = |name: &str| files.iter().any(|file| file.name == name);
     let content = html! {
         p.crumbs { a href="/" { "Runs" } " / " a href={ "/?name=" (encoded(&row.name)) } { (row.name) } " / " (leaf(&row.id)) }
+        @if let Some(night) = &row.night { p.crumbs { a href={ "/collection/" (night) } { "Back to its night, " (leaf(night)) } } }
         @if results.is_none() {
             div.verdict { (row.state.badge()) h1 { (row.name) @if let Some(seed) = row.seed { " seed " (seed) } } }
         }
@@ -41,7 +44,7 @@ pub fn render(row: &Row, results: Option<&Results>, files: &[File]) -> String {
         (listing(&row.id, files))
     };
     page(
-        &format!("{} {}", row.state.word(), row.id),
+        &format!("{} {}", row.word(), row.id),
         Section::Runs,
         content,
     )
@@ -53,8 +56,13 @@ fn leaf(id: &str) -> &str {
 
 /// The same that its report begins with.
 fn judged(row: &Row, results: &Results) -> Markup {
+    let mut document = run::document(results, &Plots::default(), "");
+    if let Some(missed) = &row.missed {
+        document.verdict = Some((Tone::Bad, Outcome::Missed.to_string()));
+        document.said.insert(0, missed.into());
+    }
     html! {
-        (run::document(results, &Plots::default(), "").head())
+        (document.head())
         p { a href={ "/trend?name=" (encoded(&row.name)) } { "Trend of " (row.name) } }
     }
 }

@@ -3,7 +3,6 @@
 use super::list::choice;
 use super::row::{Row, State};
 use super::{Section, page};
-use crate::analysis::metrics::reading;
 use crate::analysis::metrics::{self, Metric};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::change::{ChangePoint, change_points, levels};
@@ -60,7 +59,17 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
         .iter()
         .map(|(row, reading)| dot(row, *reading))
         .collect();
-    let known = |of: Reading| reading(of, metric.unit);
+    let resolution = |row: &Row| {
+        row.measured
+            .as_ref()
+            .map(|run| run.resolution)
+            .unwrap_or_default()
+    };
+    let latest = series
+        .last()
+        .map(|(row, _)| resolution(row))
+        .unwrap_or_default();
+    let known = |of: Reading| latest.shown(of, metric);
     let title = format!("{} of {name}, run after run", metric.name);
     html! {
         p.lead { (metric.help) "." }
@@ -74,7 +83,7 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
                 tbody { @for (row, number) in series.iter().rev() {
                     tr data-run {
                         td { (row.began()) } td { a href={ "/run/" (row.id) } { (row.id) } }
-                        td { (row.state.badge()) } td.n { (known(*number)) }
+                        td { (row.badge()) } td.n { (resolution(row).shown(*number, metric)) }
                     }
                 } }
             } }

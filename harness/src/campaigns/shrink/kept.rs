@@ -1,0 +1,73 @@
+//! What shrinking takes from the folder of a run, and what it keeps below it.
+
+use super::search::in_words;
+use super::{Attempts, Search, Shrunk, Why};
+use crate::exit::{At as _, Result};
+use crate::run::prepare::{self, Checked};
+use crate::spec::Spec;
+use crate::spec::stored::Stored;
+use results::Folder;
+use results::folder::replace;
+use results::suite::Smallest;
+use std::path::{Path, PathBuf};
+
+const FOLDER: &str = "shrink";
+const RESULT: &str = "smallest.json";
+
+/// The spec of the run with its faults as they were planned, under a name of its own.
+pub fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
+    let origin = folder.spec().display().to_string();
+    let Stored { mut spec, run, .. } = Stored::parse(&folder.read_spec()?, &origin)?;
+    spec.seed = Some(run.seed);
+    let checked = prepare::check(spec.clone(), binary.clone())?;
+    spec.schedule = prepare::plan(&spec, &checked.kinds, run.seed)?.faults;
+    if !spec.name.ends_with("-shrink") {
+        spec.name.push_str("-shrink");
+    }
+    spec.validate()?;
+    prepare::check(spec, binary)
+}
+
+/// What has been tried of this run.
+pub fn attempts(run: &Path) -> Result<Attempts> {
+    let kept = run.join(FOLDER);
+    std::fs::create_dir_all(&kept).harness_at(&kept)?;
+    Attempts::open(&kept.join("attempts.jsonl"))
+}
+
+/// Keeps the smallest spec, if any failed; says where.
+pub fn keep(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
+    let spec = run.join(FOLDER).join("smallest.yaml");
+    if shrunk.reproduced.failed > 0 {
+        write(&spec, &shrunk.smallest)?;
+        let smallest = Smallest {
+            from: in_words(&search.base),
+            to: in_words(&shrunk.smallest),
+            failed: shrunk.reproduced.failed,
+            runs: shrunk.reproduced.runs,
+            finished: shrunk.ended == Why::Smallest,
+            repeat: repeat(&spec, search.binary.as_deref()),
+        };
+        replace(
+            &spec.with_file_name(RESULT),
+            &serde_json::to_vec_pretty(&smallest)?,
+        )?;
+    }
+    Ok(spec)
+}
+
+/// What was kept, if the run was shrunk.
+pub fn smallest(run: &Path) -> Option<Smallest> {
+    serde_json::from_slice(&std::fs::read(run.join(FOLDER).join(RESULT)).ok()?).ok()
+}
+
+pub fn write(path: &Path, spec: &Spec) -> Result<()> {
+    Ok(replace(path, serde_yaml::to_string(spec)?.as_bytes())?)
+}
+
+/// The command that runs a spec.
+pub fn repeat(spec: &Path, binary: Option<&Path>) -> String {
+    let (spec, binary) = (spec.to_string_lossy(), binary.map(Path::to_string_lossy));
+    let flag = binary.iter().flat_map(|binary| ["--binary", binary]);
+    text::shell::command(["shakedown", "test", &spec].into_iter().chain(flag))
+}

@@ -1,0 +1,76 @@
+//! What the nights of suites came to, read when it changed.
+
+use super::rows;
+use super::store::{Id, Store, changed};
+use checker::Validity;
+use parking_lot::Mutex;
+use results::suite::{Because, Blame, Summary};
+use results::web::row::{Row, State};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+/// When a file was changed, and its length.
+type Stamp = (SystemTime, u64);
+
+#[derive(Default)]
+pub struct Nights(Mutex<HashMap<Id, (Stamp, Arc<Summary>)>>);
+
+impl Nights {
+    fn read(&self, store: &Store, id: &Id) -> Option<Arc<Summary>> {
+        store.metadata(id, "suite.json")?;
+        let file = store.metadata(id, "results.json")?;
+        let stamp = (changed(&file), file.len());
+        let mut kept = self.0.lock();
+        if kept.get(id).is_none_or(|(known, _)| *known != stamp) {
+            let mut summary: Summary =
+                serde_json::from_str(&rows::text(store, id, "results.json").ok()?).ok()?;
+            summary.night = id.split().1.to_owned();
+            kept.insert(id.clone(), (stamp, Arc::new(summary)));
+        }
+        kept.get(id).map(|(_, summary)| summary.clone())
+    }
+
+    /// None: the folder is no night, or its results can't be read.
+    pub fn one(&self, store: &Store, id: &Id) -> Option<Summary> {
+        let mut summary = Summary::clone(&*self.read(store, id)?);
+        let is_gone = |run: &&String| {
+            Id::parse(&format!("{id}/{run}"))
+                .and_then(|run| store.folder(&run))
+                .is_none()
+        };
+        summary.removed = summary
+            .runs
+            .iter()
+            .map(|run| &run.run)
+            .filter(is_gone)
+            .cloned()
+            .collect();
+        Some(summary)
+    }
+
+    /// Adds what its night says of a run.
+    pub fn complete(&self, store: &Store, mut row: Row) -> Row {
+        if let Some(id) = row.id.rsplitn(3, '/').nth(2).and_then(Id::parse)
+            && let Some(night) = self.read(store, &id)
+        {
+            let folder = id.to_string();
+            if let Some(run) = night
+                .runs
+                .iter()
+                .find(|run| run.run == row.id[folder.len() + 1..])
+            {
+                row.is_rerun = run.because == Because::Rerun;
+                let says_more = match row.state {
+                    State::Judged(Validity::Valid) => true,
+                    State::Judged(Validity::Unknown) => run.missed().next().is_some(),
+                    _ => false,
+                };
+                let said = |blame: Blame| format!("[{blame}] {}", run.complaint());
+                row.missed = run.blamed().filter(|_| says_more).map(said);
+            }
+            row.night = Some(folder);
+        }
+        row
+    }
+}
