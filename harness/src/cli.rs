@@ -2,8 +2,8 @@
 //! These texts are the reference: docs repeat none of them.
 
 use crate::commands::{
-    analyze, bench, check, cluster, compare, completions, convert, doctor, gc, gen_history, heal,
-    list, man, merge, report, serve, shrink, sim, suite, sweep, system, test, tune,
+    analyze, bench, bisect, check, cluster, compare, completions, convert, doctor, gc, gen_history,
+    heal, list, man, merge, report, serve, shrink, sim, suite, sweep, system, test, tune,
 };
 use crate::exit::{self, Result};
 use clap::{Args, CommandFactory, Parser, Subcommand};
@@ -58,6 +58,9 @@ pub enum Command {
     /// Make an invalid run smaller: fewer faults, less time and load, and it still fails
     #[command(after_long_help = exit::HELP)]
     Shrink(shrink::Shrink),
+    /// Find the first of several programs, releases or commits that fails a test, even if it fails seldom
+    #[command(after_long_help = bisect::HELP)]
+    Bisect(bisect::Bisect),
     /// Run one test over a grid of settings and faults: what a setting costs, and what it buys
     #[command(after_long_help = exit::HELP)]
     Sweep(sweep::SweepArgs),
@@ -69,7 +72,7 @@ pub enum Command {
     /// Put the parts of a suite or a sweep together that several machines ran
     #[command(after_long_help = exit::HELP)]
     Merge(merge::Merge),
-    /// Show the runs as web pages, on this machine only: list, reports, live runs, comparisons, trends
+    /// Show the runs as web pages, on this machine only: list, nights, reports, live runs, comparisons, trends
     Serve(serve::Serve),
     /// Test a store of your own: try its description, or begin one
     System(system::System),
@@ -106,6 +109,7 @@ pub fn run(cli: Cli) -> Result<u8> {
         Command::Merge(args) => merge::run(&args),
         Command::Serve(args) => serve::run(&args),
         Command::Shrink(args) => shrink::run(&args),
+        Command::Bisect(args) => bisect::run(&args),
         Command::Suite(args) => suite::run(&args),
         Command::Sim(args) => sim::run(&args),
         Command::Completions(args) => completions::run(&args, Cli::command()),

@@ -6,11 +6,13 @@
 //! | [`sweep`] | one test over a grid of settings and faults | a line of each run |
 //! | [`tune`] | runs where the answer could still change | a line of each run |
 //! | [`shrink`] | smaller versions of a run that failed | a line of each run |
+//! | [`bisect`] | one test with several versions of a store | a line of each run |
 //! | [`compare`] | two variants in turns | the runs themselves |
 //!
 //! [`merge`] puts those together of which several machines made a [`part`] each. A run counts once its line is on the disk:
 //! whatever ends a campaign, it goes on from there. What they share beyond that is here.
 
+pub mod bisect;
 pub mod compare;
 pub mod merge;
 pub mod part;
@@ -33,7 +35,7 @@ use text::shell;
 const AROUND: Duration = Duration::from_secs(5);
 
 /// How long a run takes, as a rule.
-fn expected_time(spec: &Spec) -> Duration {
+pub(crate) fn expected_time(spec: &Spec) -> Duration {
     spec.time.0 + spec.quiet.0 + AROUND
 }
 

@@ -1,6 +1,7 @@
 //! The `shakedown` program from outside, as its users meet it.
 
 mod archive;
+mod bisect;
 mod blame;
 mod earlier;
 mod evidence;
@@ -19,4 +20,5 @@ mod tools;
 mod tunes;
 mod usage;
 mod vagrant;
+mod workflows;
 mod workplace;

@@ -1,0 +1,133 @@
+//! The versions of a bisection: programs, or releases and commits that a command builds.
+
+use crate::exit::{At as _, Failure, Result};
+use crate::run::program;
+use std::path::Path;
+use std::process::Command;
+
+#[derive(Clone, Debug)]
+pub struct Version {
+    /// For people.
+    pub name: String,
+    /// What the build is told; of a program, the hash of its file.
+    pub id: String,
+    pub is_commit: bool,
+}
+
+/// The oldest first. Two commits stand for all from one to the other.
+pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
+    let named = |name: &String, id, is_commit| Version {
+        name: name.clone(),
+        id,
+        is_commit,
+    };
+    if !are_built {
+        let programs = names.iter().map(|name| {
+            let program = program::identify(Path::new(name)).map_err(|error| {
+                Failure::usage(format!("{error}; releases and commits need --build"))
+            })?;
+            Ok(named(name, program.sha256, false))
+        });
+        return programs.collect();
+    }
+    let commit = |name| {
+        git(
+            Path::new("."),
+            &[
+                "rev-parse",
+                "--verify",
+                "--end-of-options",
+                &format!("{name}^{{commit}}"),
+            ],
+        )
+        .ok()
+    };
+    let commits: Vec<Option<String>> = names.iter().map(commit).collect();
+    match (commits.as_slice(), commits.iter().position(Option::is_none)) {
+        ([Some(good), Some(bad)], _) => between(good, bad),
+        (_, None) => Ok(names
+            .iter()
+            .zip(commits.iter().flatten())
+            .map(|(name, id)| named(name, id.clone(), true))
+            .collect()),
+        (_, Some(at)) if commits.iter().any(Option::is_some) => Err(Failure::usage(format!(
+            "{}: no commit of this repository, as the others are",
+            names[at]
+        ))),
+        _ => Ok(names
+            .iter()
+            .map(|name| named(name, name.clone(), false))
+            .collect()),
+    }
+}
+
+/// Along first parents: a branch that was merged counts as its merge.
+fn between(good: &str, bad: &str) -> Result<Vec<Version>> {
+    let here = Path::new(".");
+    if good == bad || git(here, &["merge-base", "--is-ancestor", good, bad]).is_err() {
+        return Err(Failure::usage(
+            "the good commit must come before the bad one, and be an ancestor of it",
+        ));
+    }
+    let log = |how: &[&str]| {
+        git(
+            here,
+            &[&["log", "--no-show-signature", "--format=%H %h %s"], how].concat(),
+        )
+    };
+    let first = log(&["-1", good])?;
+    let others = log(&["--first-parent", "--reverse", &format!("{good}..{bad}")])?;
+    let lines = first
+        .lines()
+        .chain(others.lines())
+        .filter_map(|line| line.split_once(' '));
+    Ok(lines
+        .map(|(id, name)| Version {
+            name: name.to_owned(),
+            id: id.to_owned(),
+            is_commit: true,
+        })
+        .collect())
+}
+
+/// In a clone, which is made the first time: the user's own files are not touched.
+pub fn check_out(commit: &str, clone: &Path) -> Result<()> {
+    if !clone.exists() {
+        let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
+        std::fs::create_dir_all(clone).harness_at(clone)?;
+        git(
+            clone,
+            &["clone", "--quiet", "--shared", "--no-checkout", &top, "."],
+        )?;
+    }
+    git(
+        clone,
+        &[
+            "--git-dir=.git",
+            "--work-tree=.",
+            "checkout",
+            "--quiet",
+            "--force",
+            "--detach",
+            commit,
+        ],
+    )
+    .map(drop)
+}
+
+fn git(folder: &Path, args: &[&str]) -> Result<String> {
+    let output = Command::new("git")
+        .args(args)
+        .current_dir(folder)
+        .output()
+        .harness_at(Path::new("git"))?;
+    let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
+    match output.status.success() {
+        true => Ok(text(&output.stdout)),
+        false => Err(Failure::harness(format!(
+            "git {}: {}",
+            args.join(" "),
+            text(&output.stderr)
+        ))),
+    }
+}

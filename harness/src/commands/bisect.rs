@@ -1,0 +1,240 @@
+//! `shakedown bisect`.
+
+use crate::campaigns::bisect::belief::Belief;
+use crate::campaigns::bisect::{Bisection, Trial, versions};
+use crate::campaigns::expected_time;
+use crate::campaigns::shrink::search::invalid_checks;
+use crate::campaigns::suite::runner::rough;
+use crate::exit::{self, At as _, Failure, Result};
+use crate::flags::{Output, Pages, RunsFolder};
+use crate::progress::Progress;
+use crate::run::{prepare, session};
+use crate::spec::{Span, Spec};
+use clap::Args;
+use results::Folder;
+use results::amounts::percent;
+use results::report::document::{Document, Facts, Rows, Section, Tone, code};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+pub const HELP: &str = "The same command goes on after an interruption.
+
+Exit codes:
+  0    the first bad version was found
+  2    it was not: none failed, the good one failed, versions were skipped, or the time was up
+  254  bad usage
+  255  the harness itself failed";
+
+#[derive(Debug, Args)]
+pub struct Bisect {
+    /// GOOD, any between, and BAD: programs, or with --build releases or commits. Two commits stand for all between them
+    #[arg(value_name = "VERSION", num_args = 2.., required = true)]
+    pub versions: Vec<String>,
+    /// The test: a spec, or the folder of a run that failed; default: that of `shakedown test`
+    #[arg(long, value_name = "PATH")]
+    pub test: Option<PathBuf>,
+    /// Shell command that builds $SHAKEDOWN_VERSION into the file $SHAKEDOWN_PROGRAM; for a commit it runs in a clone
+    #[arg(long, value_name = "COMMAND")]
+    pub build: Option<String>,
+    /// How often a bad version fails, as 1/5, 0.2 or 20%; in doubt, say less
+    #[arg(long, value_name = "SHARE", default_value = "1/5", value_parser = |text: &str| share(text, 0.01, 1.0))]
+    pub fails: f64,
+    /// How sure the answer is to be
+    #[arg(long, value_name = "SHARE", default_value = "99%", value_parser = |text: &str| share(text, 0.6, 0.999_999))]
+    pub confidence: f64,
+    /// Begin no run that would not end within this time
+    #[arg(long = "for", value_name = "TIME")]
+    pub time: Option<Span>,
+    /// Print how many runs it takes, and end
+    #[arg(long)]
+    pub plan: bool,
+    #[command(flatten)]
+    pub store: RunsFolder,
+    #[command(flatten)]
+    pub pages: Pages,
+    #[command(flatten)]
+    pub output: Output,
+}
+
+fn share(text: &str, least: f64, most: f64) -> std::result::Result<f64, String> {
+    let parts = text
+        .strip_suffix('%')
+        .map(|part| (part, "100"))
+        .or(text.split_once('/'));
+    let (part, whole) = parts.unwrap_or((text, "1"));
+    let number = |text: &str| text.trim().parse::<f64>().ok();
+    let share = number(part)
+        .zip(number(whole))
+        .map(|(part, whole)| part / whole);
+    share
+        .filter(|share| (least..=most).contains(share))
+        .ok_or_else(|| {
+            format!("expected a share from {least} to {most}, written as 4/5, 0.8 or 80%")
+        })
+}
+
+pub fn run(args: &Bisect) -> Result<u8> {
+    let (file, checks) = test(args)?;
+    let spec = file
+        .as_deref()
+        .map(Spec::read)
+        .transpose()?
+        .unwrap_or_default();
+    spec.validate()?;
+    let versions = versions::resolve(&args.versions, args.build.is_some())?;
+    for version in versions.iter().filter(|_| args.build.is_none()) {
+        session::choose(&prepare::check(
+            spec.clone(),
+            Some(std::path::absolute(&version.name)?),
+        )?)?;
+    }
+    let mut belief = Belief::new(versions.len(), args.fails, args.confidence);
+    let ((usual, most), each) = (belief.forecast(), expected_time(&spec));
+    let forecast = format!(
+        "{} versions; if a bad one fails {:.0} % of its runs, an answer that is {} sure takes about {usual} runs ({}), \
+         and in 19 of 20 cases at most {most} ({}){}",
+        versions.len(),
+        args.fails * 100.0,
+        percent(args.confidence),
+        rough(each * usual as u32),
+        rough(each * most as u32),
+        if args.build.is_some() {
+            ", besides the builds"
+        } else {
+            ""
+        }
+    );
+    if args.plan {
+        let names: Vec<&String> = versions.iter().map(|version| &version.name).collect();
+        let plan = json!({"versions": names, "runs": usual, "runs_most": most, "run_s": each.as_secs(), "confidence": args.confidence});
+        args.output.print(&plan, || println!("{forecast}"))?;
+        return Ok(exit::VALID);
+    }
+    // The same question has the same folder.
+    let ids: Vec<&String> = versions.iter().map(|version| &version.id).collect();
+    let question = workloads::seed::derive(0, &json!([ids, args.build, spec, checks]).to_string());
+    let bisection = Bisection {
+        folder: args.store.runs.join("bisect").join(format!(
+            "{}-{:08x}",
+            spec.name,
+            question >> 32
+        )),
+        versions,
+        build: args.build.clone(),
+        spec: file,
+        checks,
+        time: args.time.map(|time| time.0.saturating_sub(each)),
+    };
+    let progress = Progress::new(args.output.quiet);
+    progress.note(&forecast);
+    let trials = session::runtime()?.block_on(bisection.run(&mut belief, &progress));
+    progress.finish();
+    tell(args, &bisection, &belief, &trials?)
+}
+
+/// Its file, and the checks whose violation is looked for.
+fn test(args: &Bisect) -> Result<(Option<PathBuf>, BTreeSet<String>)> {
+    let Some(run) = args.test.as_ref().filter(|path| path.is_dir()) else {
+        return Ok((args.test.clone(), BTreeSet::new()));
+    };
+    let folder = Folder::open(run).map_err(Failure::usage)?;
+    let checks = invalid_checks(&folder.read_results().map_err(Failure::usage)?);
+    match checks.is_empty() {
+        true => Err("no check proved a violation, so there is nothing to look for").usage_at(run),
+        false => Ok((Some(folder.spec()), checks)),
+    }
+}
+
+/// The first bad version, if it is known, and the answer in a sentence.
+fn answer<'a>(bisection: &'a Bisection, belief: &Belief, runs: usize) -> (Option<&'a str>, String) {
+    let name = |at: usize| bisection.versions[at].name.as_str();
+    let (suspect, failed, all) = (
+        belief.first_suspect(),
+        belief.first_failed(),
+        belief.versions.len(),
+    );
+    let sure = format!("{} sure", percent(belief.certainty()));
+    let sentence = match (belief.next().is_some(), failed == all) {
+        _ if runs == 0 => "no version could be tested".to_owned(),
+        (true, true) => "no version has failed yet; the same command goes on".to_owned(),
+        (true, false) => format!(
+            "{} is the first that has failed so far ({sure}); the same command goes on",
+            name(failed)
+        ),
+        (false, true) if suspect < all => format!(
+            "no version failed, and those from {} on could not be tested",
+            name(suspect)
+        ),
+        (false, true) => format!(
+            "no version failed, not even {}; if it fails less often, say so with --fails",
+            name(all - 1)
+        ),
+        _ if failed == 0 => format!("{} fails too; begin with an older version", name(0)),
+        _ if suspect < failed => format!(
+            "the first bad version is one from {} to {} ({sure}); only the last of these could be tested",
+            name(suspect),
+            name(failed)
+        ),
+        _ => {
+            return (
+                Some(name(failed)),
+                format!("the first bad version is {} ({sure})", name(failed)),
+            );
+        }
+    };
+    (None, sentence)
+}
+
+fn tell(args: &Bisect, bisection: &Bisection, belief: &Belief, trials: &[Trial]) -> Result<u8> {
+    let (found, sentence) = answer(bisection, belief, trials.len());
+    let proof = trials
+        .iter()
+        .find(|trial| trial.failed && trial.version == belief.first_failed());
+    let versions = || bisection.versions.iter().zip(&belief.versions);
+    let tried =
+        versions().filter(|(_, tally)| tally.failed + tally.passed > 0 || tally.skipped.is_some());
+    let rows = Rows::of(tried)
+        .text("version", |(version, _)| &version.name)
+        .number("failed", |(_, tally)| tally.failed)
+        .number("passed", |(_, tally)| tally.passed)
+        .text("", |(_, tally)| {
+            tally
+                .skipped
+                .as_ref()
+                .map(|why| format!("skipped: {why}"))
+                .unwrap_or_default()
+        });
+    let (tone, word, exit) = match found {
+        Some(_) => (Tone::Good, "found", exit::VALID),
+        None => (Tone::Doubt, "unknown", exit::UNKNOWN),
+    };
+    let said = Document {
+        title: "bisection".into(),
+        heading: "Which change?".into(),
+        verdict: Some((tone, word.into())),
+        said: vec![sentence.as_str().into()],
+        facts: Facts::default()
+            .with("runs", trials.len())
+            .with(
+                "assumed",
+                format!(
+                    "every version from the first bad one on fails {:.0} % of its runs",
+                    belief.rate() * 100.0
+                ),
+            )
+            .with_any("violation", proof.map(|trial| &trial.reason))
+            .with("folder", code(bisection.folder.display())),
+        sections: vec![Section::new("versions", "Versions that were tried").say(rows)],
+        ..Document::default()
+    };
+    let versions = versions()
+        .map(|(version, tally)| json!({"name": version.name, "id": version.id, "runs": tally}));
+    let value = json!({
+        "first_bad": found, "sentence": sentence, "certainty": belief.certainty(), "rate": belief.rate(),
+        "versions": Vec::from_iter(versions), "runs": trials, "folder": bisection.folder,
+    });
+    let report = proof.map(|trial| trial.run.join("report.html"));
+    super::tell(&said, &value, (args.output, &args.pages), report.as_deref())?;
+    Ok(exit)
+}
