@@ -156,7 +156,9 @@ fn answer<'a>(bisection: &'a Bisection, belief: &Belief, runs: usize) -> (Option
     );
     let sure = format!("{} sure", percent(belief.certainty()));
     let sentence = match (belief.next().is_some(), failed == all) {
-        _ if runs == 0 => "no version could be tested".to_owned(),
+        _ if runs == 0 && belief.versions.iter().any(|one| one.skipped.is_some()) => {
+            "no version could be tested".to_owned()
+        }
         (true, true) => "no version has failed yet; the same command goes on".to_owned(),
         (true, false) => format!(
             "{} is the first that has failed so far ({sure}); the same command goes on",

@@ -96,6 +96,21 @@ impl Series {
         }
     }
 
+    /// The latest nights, and those before them, if they stand out but are too few to be judged.
+    fn suspect(&self) -> Option<(&[f64], &[f64])> {
+        (1..LOOKS[0].0).rev().find_map(|nights| {
+            let (base, latest) = self.usual.split_at(self.usual.len().checked_sub(nights)?);
+            let worst = base
+                .iter()
+                .copied()
+                .fold(middle(base) + CHANGE_LEAST.ln_1p(), f64::max);
+            latest
+                .iter()
+                .all(|value| *value > worst)
+                .then_some((latest, base))
+        })
+    }
+
     /// See [`Watch::finds`]; as a logarithm, and for nights that scatter normally.
     fn finds(&self) -> Option<f64> {
         let (nights, level) = LOOKS[0];
@@ -252,6 +267,12 @@ fn judge(
         (None, None) => format!(
             "not judged yet: {count} of {} nights",
             BASE_LEAST + LOOKS[0].0
+        ),
+        _ if let Some((latest, base)) = series.suspect() => format!(
+            "worse than in any earlier night, {} against {}, but only for {} so far",
+            said(latest),
+            said(base),
+            several(latest.len(), "night")
         ),
         (None, Some(_)) if series.finds() > Some(3f64.ln()) => format!(
             "too noisy to show even a factor of 3: {usual} over {count} nights; it needs more repeats"

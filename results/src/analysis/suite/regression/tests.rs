@@ -150,6 +150,8 @@ fn a_regression_is_red_until_it_is_mended_or_accepted() {
         is_red(&[(7, 500.0, ""), (3, 400.0, "x")]),
         "nights of an earlier version"
     );
+    let early = &after("no regression", &[usual, usual, (2, 100.0, "x")]).watched[0].sentence;
+    assert!(early.ends_with("only for 2 nights so far"), "{early}");
     let accepted = after("no regression since 2026-01-08", &[usual, (4, 400.0, "x")]);
     assert_eq!(
         accepted.watched[0].sentence,
