@@ -128,3 +128,23 @@ fn half_a_checkpoint_is_removed_once_the_server_serves() {
         std::thread::sleep(Duration::from_millis(10));
     }
 }
+
+#[test]
+fn a_log_that_is_synced_by_interval_knows_that_its_idle_end_was() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("n1");
+    let server = Server::start_with(1, &data, &[free_address()], &["--sync", "interval=200ms"]);
+    (1..=20).for_each(|number| server.put(&format!("key{number}")));
+    let last = server.status()["last_index"].as_u64().unwrap().max(21);
+    let segment = data.join("log/00000000000000000001.seg");
+    servers::until("the end is noted as durable", || {
+        let note = std::fs::read(data.join(cluster::log::REACH)).ok()?;
+        (u64::from_le_bytes(note.get(28..36)?.try_into().ok()?) >= last).then_some(())
+    });
+    drop(server);
+    let mut bytes = std::fs::read(&segment).unwrap();
+    bytes.truncate(bytes.windows(5).position(|key| key == b"key20").unwrap());
+    std::fs::write(&segment, bytes).unwrap();
+    let verified = strata(&["verify", "--data"]).arg(&data).output().unwrap();
+    assert_eq!(verified.status.code(), Some(1), "{verified:?}");
+}

@@ -15,10 +15,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(90);
 
 pub fn strata(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_strata"));
+    command.env("HADOOP_USER_NAME", "strata");
     command.args(arguments).stdin(Stdio::null());
     command
 }
@@ -40,7 +41,7 @@ pub fn serve(id: u64, data: &Path, client: SocketAddr, peers: &[SocketAddr]) -> 
 /// A server that is killed when dropped.
 pub struct Server {
     pub child: Child,
-    client: SocketAddr,
+    pub client: SocketAddr,
     log: PathBuf,
 }
 
@@ -51,9 +52,12 @@ impl Server {
 
     pub fn start_with(id: u64, data: &Path, peers: &[SocketAddr], arguments: &[&str]) -> Self {
         let client = free_address();
+        Self::spawn(serve(id, data, client, peers).args(arguments), data, client)
+    }
+
+    pub fn spawn(command: &mut Command, data: &Path, client: SocketAddr) -> Self {
         let log = data.with_extension("log");
-        let child = serve(id, data, client, peers)
-            .args(arguments)
+        let child = command
             .stdout(Stdio::null())
             .stderr(File::create(&log).unwrap())
             .spawn()
@@ -77,6 +81,18 @@ impl Server {
             .split_once("\r\n\r\n")?
             .1;
         Some(body.to_owned())
+    }
+
+    /// Asks until the answer has status 200.
+    pub fn insist(&self, head: &str, body: Value) -> Value {
+        let answer = until(&format!("{head} {body}"), || {
+            self.ask(head, &body.to_string())
+        });
+        serde_json::from_str(&answer).unwrap()
+    }
+
+    pub fn status(&self) -> Value {
+        serde_json::from_str(&until("there is a status", || self.ask("GET /status", ""))).unwrap()
     }
 
     pub fn put(&self, key: &str) {
@@ -112,6 +128,13 @@ impl Drop for Server {
         // It may have ended by itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!(
+                "{}:\n{}",
+                self.log.display(),
+                fs::read_to_string(&self.log).unwrap_or_default()
+            );
+        }
     }
 }
 

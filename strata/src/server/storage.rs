@@ -170,6 +170,7 @@ impl Writer {
         if self.unsynced && (due || stop.is_some()) {
             self.log.sync()?;
             self.unsynced = false;
+            self.marked = false;
             self.last_sync = Instant::now();
         }
         for (shard, sequence) in stored {
