@@ -13,7 +13,8 @@ use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use strata::archive::restore::{RestoredCluster, Wanted, Which, restore};
+use strata::archive::joined::Joining;
+use strata::archive::restore::{RestoredCluster, Wanted, Which, accepting_loss, restore};
 use strata::archive::writer::{self, Lane};
 use strata::archive::{MemoryObjects, Order, Writer};
 use strata::checkpoint::chain::Mode;
@@ -29,6 +30,12 @@ use strata::types::{Index, ServerId, ShardId};
 
 /// One piece of work in so many is broken off, while there are faults.
 const BREAK: u64 = 12;
+/// Soon, and one request after the other, so that a seed breaks off at the same one each time.
+const JOINING: Joining = Joining {
+    pieces: 4,
+    per_folder: 2,
+    at_once: 1,
+};
 
 /// See the module. It has a stream of chance of its own, so that runs without it stay what they are.
 pub struct Archive {
@@ -39,15 +46,15 @@ pub struct Archive {
     /// Nothing can be reached until then.
     away_until: u64,
     /// The last entry of which a leader said that it can be restored.
-    claimed: Index,
+    pub claimed: Index,
     /// Of several shards: the global snapshots that each is said to have there.
     snapshots: BTreeMap<ShardId, BTreeSet<u64>>,
 }
 
 /// What came back, as the machines of a server that starts on it.
-struct Back {
-    restored: RestoredCluster,
-    machines: Vec<Machine>,
+pub struct Back {
+    pub restored: RestoredCluster,
+    pub machines: Vec<Machine>,
 }
 
 /// How often, and how much log waits: little, so that it goes before it is archived now and then.
@@ -83,21 +90,40 @@ impl Archive {
             let shard = shard.0.into();
             Writer::new(objects, shard, Keep::default(), None, Duration::ZERO)
                 .with_bounds(&self.bounds)
+                .with_joining(JOINING)
         };
         let writers = self.writers.entry((id, shard));
         &mut writers.or_insert_with(|| [writer(), writer()])[usize::from(lane == Lane::Log)]
     }
 
-    fn restored(&self) -> Result<Back, String> {
-        let objects = self.objects.copy();
+    /// Another cluster archives from now on.
+    pub fn forget_cluster(&mut self) {
+        self.writers.clear();
+        self.snapshots.clear();
+        self.claimed = 0;
+    }
+
+    /// A disk with the newest state, for these voters.
+    pub fn restore(
+        &self,
+        voters: Option<BTreeSet<ServerId>>,
+    ) -> Result<(SimDisk, RestoredCluster), String> {
+        let (objects, disk) = (self.objects.copy(), SimDisk::new());
         let wanted = Wanted {
-            cluster: Which::Only,
+            cluster: Which::Newest,
             point: Point::Latest,
-            voters: None,
+            voters,
         };
-        let disk = Arc::new(SimDisk::new());
-        let restored =
-            restore(&objects, &wanted, disk.clone()).map_err(|error| error.to_string())?;
+        // A gap may be open. Whether too much is lost is judged by what leaders have said.
+        let restored = accepting_loss(&wanted, drop, |wanted| {
+            restore(&objects, wanted, Arc::new(disk.clone()))
+        });
+        Ok((disk, restored.map_err(|error| error.to_string())?))
+    }
+
+    pub fn restored(&self) -> Result<Back, String> {
+        let (disk, restored) = self.restore(None)?;
+        let disk = Arc::new(disk);
         let policy = Policy {
             mode: Mode::Levels,
             keep: Keep::default(),
@@ -124,7 +150,7 @@ impl Archive {
     }
 
     /// The newest global snapshot that all shards are said to have there.
-    fn claimed_snapshot(&self) -> u64 {
+    pub fn claimed_snapshot(&self) -> u64 {
         let first = self.snapshots.get(&ShardId(0));
         let in_all = |number: &&u64| {
             let mut shards = 0..=self.bounds.len() as u16;
@@ -224,7 +250,7 @@ impl World {
     }
 
     /// Everything that was said to be in the archive comes back from it.
-    fn check_archive(&mut self) -> Result<(), Violation> {
+    pub(super) fn check_archive(&mut self) -> Result<(), Violation> {
         let (claimed, snapshot) = (self.archive.claimed, self.archive.claimed_snapshot());
         if claimed == 0 && snapshot == 0 {
             return Ok(());

@@ -131,6 +131,14 @@ pub const PATHS: &[(&str, &str)] = &[
         "archive-restored",
         "everything came back from the archive alone",
     ),
+    (
+        "all-lost",
+        "a cluster was lost as a whole, and went on from the archive",
+    ),
+    (
+        "lineage-refused",
+        "a server on a folder of another lineage was refused",
+    ),
 ];
 
 /// Counts by path.

@@ -7,7 +7,7 @@ use rand::Rng;
 use strata::api::{ApiError, Request};
 use strata::archive::Order;
 use strata::raft::Message;
-use strata::replica::Input;
+use strata::replica::{Input, Standing};
 use strata::types::{ServerId, ShardId};
 
 /// One crash within so many pieces of work of a disk, while there are faults.
@@ -21,6 +21,7 @@ pub enum Event {
         to: ServerId,
         shard: ShardId,
         message: Message,
+        standing: Standing,
         link: (u64, u64),
     },
     /// Storage of a server finished something, or a client's request arrives; `life` tells its starts apart.
@@ -89,6 +90,7 @@ impl World {
                 to,
                 shard,
                 message,
+                standing,
                 link,
             } => {
                 // A message dies with the process at either end, as its connection would.
@@ -98,7 +100,15 @@ impl World {
                 {
                     self.note(&[1, from.0, to.0, message.term().unwrap_or(0)]);
                     self.watch(from, to, &message);
-                    self.step(to, shard, Input::Message { from, message })?;
+                    self.step(
+                        to,
+                        shard,
+                        Input::Introduced {
+                            from,
+                            standing,
+                            message,
+                        },
+                    )?;
                 }
             }
             Event::Input {

@@ -129,7 +129,7 @@ impl World {
     }
 
     /// Asks the leader, as an operator would; nobody waits for the answer.
-    fn admin(&mut self, request: Admin) -> Result<(), Violation> {
+    pub(super) fn admin(&mut self, request: Admin) -> Result<(), Violation> {
         let Some(leader) = self.leader() else {
             return Ok(());
         };

@@ -91,7 +91,7 @@ impl World {
         }
     }
 
-    fn heal(&mut self) -> Result<(), Violation> {
+    pub(super) fn heal(&mut self) -> Result<(), Violation> {
         self.network.healed = true;
         self.network.mend();
         for id in self.ids() {
@@ -106,7 +106,7 @@ impl World {
     }
 
     /// All members run and have applied the same.
-    fn agree(&self) -> bool {
+    pub(super) fn agree(&self) -> bool {
         let Some(members) = self.membership() else {
             return false;
         };
@@ -124,7 +124,7 @@ impl World {
     }
 
     /// Where every server stands.
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let hosts = self.hosts.iter().map(|(id, host)| match host.replica() {
             None => format!("{id} is down"),
             Some(replica) => {

@@ -348,6 +348,7 @@ impl Host {
             Effect::Send { to, message } => outcome.send.push((to, message)),
             Effect::Answer { ticket, result } => outcome.answers.push((ticket, result)),
             Effect::Peers { .. } => {}
+            Effect::Refused { .. } => outcome.coverage.count("lineage-refused"),
             Effect::Archive(order) => outcome.archive.push((shard, *order)),
             Effect::Store(batch) => {
                 log.append_to(shard, batch.mark, &batch.entries, batch.hard_state, 0)?;

@@ -9,7 +9,8 @@
 //!
 //! After each event the safety properties of Raft (figure 3) are checked ([`invariants`]); at the end everything is
 //! healed, and the cluster must make progress, agree, hold every acknowledged append and transfer once and have been
-//! linearizable ([`clients`]). [`campaign`] plays many seeds. Whoever has other clients gives them as a [`Load`].
+//! linearizable ([`clients`]). Some clusters are then lost as a whole and restored, more than once ([`losses`]).
+//! [`campaign`] plays many seeds. Whoever has other clients gives them as a [`Load`].
 
 mod accounts;
 mod archive;
@@ -22,6 +23,7 @@ mod finish;
 mod host;
 mod invariants;
 mod load;
+mod losses;
 mod misuse;
 mod network;
 mod options;
@@ -60,7 +62,7 @@ pub fn run(seed: u64, options: &Options) -> Report {
 /// Plays one seed with these clients.
 pub fn run_with(seed: u64, options: &Options, load: Box<dyn Load>) -> Report {
     let mut world = World::new(seed, options.clone(), load);
-    let result = world.play();
+    let result = world.play().and_then(|()| world.play_losses());
     let mut report = world.report;
     report.simulated_ms = world.now_ms;
     report.violation = result.err();

@@ -35,6 +35,8 @@ pub struct Options {
     pub inflight_bytes: usize,
     /// Of the state, so many bytes are to be in memory; `None`: all.
     pub memory: Option<u64>,
+    /// How often all is lost in the end, and comes back from the archive.
+    pub losses: u64,
 }
 
 impl Options {
@@ -81,12 +83,18 @@ impl Options {
             archive: draw(3) == 0,
             inflight_bytes: 16_384,
             memory: None,
+            losses: 0,
         }
         .with_shards(draw(6));
         Self {
             // So few that they are what ends a window, and not its number of messages.
             inflight_bytes: [300, 16_384][draw(2) as usize],
             memory: (draw(3) == 0).then_some(12_000),
+            losses: if options.archive && draw(4) == 0 {
+                2
+            } else {
+                0
+            },
             ..options
         }
     }

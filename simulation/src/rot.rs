@@ -39,10 +39,11 @@ impl Host {
 }
 
 impl World {
-    /// Perhaps, and only where all others are sound: two that lose their states may have been the last that had something.
+    /// Perhaps, and only where all others are sound: two that lose their states may have been the last that had something. A
+    /// restored server may be the only one.
     pub(super) fn perhaps_rot(&mut self, id: ServerId) {
         let is_sound = !self.hosts.values().any(Host::is_rotten);
-        if self.network.healed || !is_sound || self.random(ROT) > 0 {
+        if self.network.healed || self.is_restored || !is_sound || self.random(ROT) > 0 {
             return;
         }
         let random = self.random(u64::MAX);

@@ -36,6 +36,10 @@ pub struct World {
     pub admin_tickets: u64,
     /// Who sent the last piece that each server has of a transfer.
     transfers: BTreeMap<ServerId, ServerId>,
+    /// The cluster came from the archive.
+    pub(super) is_restored: bool,
+    /// A server on a folder of another lineage: what holds among the others does not concern it.
+    pub(super) stranger: Option<ServerId>,
 }
 
 impl World {
@@ -73,6 +77,8 @@ impl World {
             },
             admin_tickets: 0,
             transfers: BTreeMap::new(),
+            is_restored: false,
+            stranger: None,
             options,
         }
     }
@@ -81,6 +87,24 @@ impl World {
         if self.options.lease {
             self.report.coverage.count("lease-run");
         }
+        self.start_all()?;
+        self.schedule(500, Event::Fault);
+        let faulty_ms = self.options.faulty_ms;
+        self.until(faulty_ms, |_| false)?;
+        self.finish()
+    }
+
+    /// All servers and disks are gone, with all that was under way.
+    pub(super) fn lose_everything(&mut self) {
+        self.hosts.clear();
+        self.queue.clear();
+        self.transfers.clear();
+        self.invariants.fill_with(Invariants::default);
+        (self.is_restored, self.is_over) = (true, false);
+    }
+
+    /// Servers and clients begin.
+    pub(super) fn start_all(&mut self) -> Result<(), Violation> {
         for id in self.ids() {
             self.start(id)?;
         }
@@ -91,10 +115,7 @@ impl World {
             self.schedule(60, Event::Purse);
             self.schedule(400, Event::Snapshot);
         }
-        self.schedule(500, Event::Fault);
-        let faulty_ms = self.options.faulty_ms;
-        self.until(faulty_ms, |_| false)?;
-        self.finish()
+        Ok(())
     }
 
     /// Goes on until then, or until `stop` says so.
@@ -223,6 +244,9 @@ impl World {
     }
 
     fn check(&mut self, id: ServerId) -> Result<(), Violation> {
+        if self.stranger == Some(id) {
+            return Ok(());
+        }
         let host = self.hosts.get_mut(&id).expect("a server");
         for (replica, invariants) in host.replicas.iter_mut().zip(&mut self.invariants) {
             let led = invariants.leaders();
@@ -244,6 +268,7 @@ impl World {
             return Ok(());
         }
         let link = self.link(from, to);
+        let standing = self.hosts[&from].replicas[shard.place()].standing();
         let delivery = self.network.send(self.now_ms, &mut self.rng);
         if delivery.storm {
             return Err(Violation(format!(
@@ -263,6 +288,7 @@ impl World {
                     to,
                     shard,
                     message: message.clone(),
+                    standing,
                     link,
                 },
             );

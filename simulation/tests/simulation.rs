@@ -37,6 +37,23 @@ fn fixed_seeds_hold_and_reach_every_rare_path() {
 }
 
 #[test]
+fn a_cluster_is_lost_and_comes_back_ten_times() {
+    // `STRATA_SIM_SEEDS=500` plays more.
+    let seeds = std::env::var("STRATA_SIM_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
+    for seed in 0..seeds {
+        let options = Options {
+            archive: true,
+            losses: 10,
+            faulty_ms: 2_000,
+            ..Options::of(seed)
+        };
+        let report = run(seed, &options);
+        assert_eq!(report.violation, None, "seed {seed}");
+        assert_eq!(report.coverage.of("all-lost"), 10);
+    }
+}
+
+#[test]
 fn new_seeds_hold() {
     if let Ok(seed) = std::env::var("STRATA_SIM_SEED") {
         assert_holds(seed.parse().expect("STRATA_SIM_SEED is a number"));

@@ -43,6 +43,7 @@ pub enum Bug {
     WritesWaitTooLong,
     BrokenPartServed,
     ChangedPageLetGo,
+    LineageNotTakenOver,
 }
 
 /// What the catalogue says of a bug.
@@ -135,6 +136,8 @@ catalogue! {
         "a part of the state that can't be read is taken for an empty one", "Ganesan et al., FAST 2017";
     ChangedPageLetGo, "changed-page-let-go",
         "a page leaves the memory though its last changes are in no checkpoint", "a buffer pool that does not write back";
+    LineageNotTakenOver, "lineage-not-taken-over",
+        "a server that joins a restored cluster keeps the lineage of its empty folder", "strata until 2026-12";
 }
 
 /// The bug of this name.

@@ -6,6 +6,7 @@
 
 pub mod images;
 pub mod owner;
+pub(crate) mod unfinished;
 
 use crate::bugs::{Bug, planted};
 use crate::checkpoint::lazy::Rest;
@@ -39,6 +40,8 @@ pub enum StoreError {
         log::FOLDER
     )]
     NoLog,
+    #[error("a restore into it has not finished; nothing was changed. Run `strata restore` again")]
+    Unfinished,
     /// The parts are sound and do not fit together.
     #[error(
         "the log begins at entry {first}, the checkpoint ends at {checkpoint}: entries between are missing"
@@ -162,6 +165,9 @@ fn open_shards(
     policy: Policy,
     threads: usize,
 ) -> Result<Opened, StoreError> {
+    if unfinished::is_marked(disk.as_ref()) {
+        return Err(StoreError::Unfinished);
+    }
     let manifest = Manifest::read_or_begin(disk.as_ref())?;
     let no_log = log::is_gone(disk.as_ref())?;
     if !manifest.files.is_empty() && no_log {
@@ -187,6 +193,7 @@ pub(crate) fn make<L, T, E: From<StoreError>>(
     mut log: impl FnMut(ShardId, &mut DeltaLog) -> Result<L, E>,
     mut files: impl FnMut(Arc<dyn Disk>, L) -> Result<T, E>,
 ) -> Result<Vec<T>, E> {
+    unfinished::begin(into.as_ref()).map_err(StoreError::from)?;
     folder::divide(into.as_ref(), layout, true).map_err(StoreError::from)?;
     // The log first: a folder with a log and no manifest is refused, so what a crash leaves is never taken for whole.
     let segments = Segments::of(SEGMENT_BYTES);
@@ -207,6 +214,7 @@ pub(crate) fn make<L, T, E: From<StoreError>>(
         let part = folder::of_shard(into, shard).map_err(folder::FolderError::Io);
         made.push(files(part.map_err(StoreError::from)?, logged)?);
     }
+    unfinished::end(into.as_ref()).map_err(StoreError::from)?;
     made.reverse();
     Ok(made)
 }

@@ -124,7 +124,7 @@ struct StoredMembership {
     addresses: BTreeMap<ServerId, String>,
 }
 
-const NOBODY: ServerId = ServerId(0);
+pub(crate) const NOBODY: ServerId = ServerId(0);
 
 impl From<Membership> for StoredMembership {
     fn from(members: Membership) -> Self {
@@ -170,10 +170,22 @@ impl fmt::Display for ServerId {
 #[serde(try_from = "String", into = "String")]
 pub struct Root(pub u128);
 
-/// Names a history. It changes when a state of the past is restored.
+/// Names a history: 0 until a state of the past is restored, and another number after each restore. A server that joins takes it
+/// over with its first image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Lineage(pub u64);
+
+impl Lineage {
+    pub fn is_restored(self) -> bool {
+        self.0 != 0
+    }
+
+    /// Whether both can be of one history. Odd numbers were given by earlier versions, in which a server that joined kept 0.
+    pub fn fits(self, other: Self) -> bool {
+        self == other || matches!((self.0, other.0), (0, given) | (given, 0) if given % 2 == 1)
+    }
+}
 
 impl fmt::Display for Root {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -14,7 +14,7 @@ use crate::version;
 use bytes::{Buf, BufMut, Bytes};
 
 const MAGIC: &[u8; 8] = b"STRATARC";
-const VERSION: u32 = 1;
+pub(super) const VERSION: u32 = 1;
 const HEADER: usize = 40;
 /// Bytes that an entry takes besides its data.
 const ENTRY: usize = 13;
@@ -47,21 +47,12 @@ impl Entries {
             out.put_u32_le(entry.data.len() as u32);
             out.extend_from_slice(&entry.data);
         }
-        out.put_u32_le(crc32c::crc32c(&out));
-        out.into()
+        seal(out)
     }
 
     pub fn decode(object: &str, bytes: &[u8]) -> Result<Self> {
         let corrupt = |what: &str| ArchiveError::corrupt(object, what);
-        if bytes.len() < HEADER + 4 || &bytes[..8] != MAGIC {
-            return Err(corrupt("no piece of a log"));
-        }
-        let (body, mut crc) = bytes.split_at(bytes.len() - 4);
-        if crc32c::crc32c(body) != crc.get_u32_le() {
-            return Err(corrupt("the checksum differs"));
-        }
-        let mut rest = &body[8..];
-        version::check(rest.get_u32_le(), VERSION..=VERSION).map_err(|what| corrupt(&what))?;
+        let mut rest = unseal(object, bytes, MAGIC, HEADER)?;
         let (lineage, time_ms) = (Lineage(rest.get_u64_le()), rest.get_u64_le());
         let (first, count): (Index, _) = (rest.get_u64_le(), rest.get_u32_le());
         let mut entries = Vec::new();
@@ -89,6 +80,32 @@ impl Entries {
             _ => Err(corrupt("there is more than its entries")),
         }
     }
+}
+
+/// Ends an object with its checksum.
+pub(super) fn seal(mut out: Vec<u8>) -> Bytes {
+    out.put_u32_le(crc32c::crc32c(&out));
+    out.into()
+}
+
+/// What stands between version and checksum of a sound object, whose header has so many bytes.
+pub(super) fn unseal<'a>(
+    object: &str,
+    bytes: &'a [u8],
+    magic: &[u8; 8],
+    header: usize,
+) -> Result<&'a [u8]> {
+    let corrupt = |what: &str| ArchiveError::corrupt(object, what);
+    if bytes.len() < header + 4 || &bytes[..8] != magic {
+        return Err(corrupt("no piece of a log"));
+    }
+    let (body, mut crc) = bytes.split_at(bytes.len() - 4);
+    if crc32c::crc32c(body) != crc.get_u32_le() {
+        return Err(corrupt("the checksum differs"));
+    }
+    let mut rest = &body[8..];
+    version::check(rest.get_u32_le(), VERSION..=VERSION).map_err(|what| corrupt(&what))?;
+    Ok(rest)
 }
 
 #[cfg(test)]

@@ -6,6 +6,10 @@
 //! <cluster>/shard-0000/log/00000000000000001601-00000000000000001650.0000000005            entries 1601 to 1650
 //! <cluster>/shard-0001/log/00000000000000000071-00000000000000000080.0000000005.1766304000000
 //!                                              the same, and a global snapshot cuts the log before the first of them
+//! <cluster>/shard-0000/joined/00000000000000000002/00000000000000000002-00000000000000001600.0000000005.0.1766304000000
+//!                                              pieces in one object, with their last term, snapshot and time
+//! <cluster>/servers                            where its servers are
+//! kept/<name>/                                 a named restore point
 //! ```
 //! Two leaders may archive the same entries, in other pieces: they are committed, so they are the same.
 
@@ -27,6 +31,42 @@ pub struct LogPiece {
     pub term: Term,
     /// The global snapshot that cuts the log before it; 0: none.
     pub snapshot: u64,
+}
+
+/// An object of the log: one piece, or several that were joined.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogObject {
+    /// Of joined ones: from the first entry to the last, and the highest term and snapshot.
+    pub span: LogPiece,
+    /// Of joined ones: the latest time of any.
+    pub latest_ms: Option<u64>,
+    /// With its folder.
+    pub name: String,
+}
+
+impl LogObject {
+    pub fn joined(folder: &str, span: LogPiece, latest_ms: u64) -> Self {
+        let LogPiece {
+            first,
+            last,
+            term,
+            snapshot,
+        } = span;
+        Self {
+            span,
+            latest_ms: Some(latest_ms),
+            name: format!("{folder}/{first:020}-{last:020}.{term:010}.{snapshot}.{latest_ms}"),
+        }
+    }
+
+    pub fn parse_joined(folder: &str, name: &str) -> Option<Self> {
+        let (span, latest_ms) = name.rsplit_once('.')?;
+        Some(Self::joined(
+            folder,
+            LogPiece::parse(span)?,
+            latest_ms.parse().ok()?,
+        ))
+    }
 }
 
 impl Shard {
@@ -52,6 +92,18 @@ impl Shard {
 
     pub fn log(&self) -> String {
         format!("{}/log", self.0)
+    }
+
+    pub fn joined(&self) -> String {
+        format!("{}/joined", self.0)
+    }
+
+    pub fn object(&self, piece: LogPiece) -> LogObject {
+        LogObject {
+            span: piece,
+            latest_ms: None,
+            name: self.piece(piece),
+        }
     }
 
     pub fn piece(&self, piece: LogPiece) -> String {
@@ -82,6 +134,11 @@ pub fn term_of_part(name: &str) -> Option<Term> {
 }
 
 impl LogPiece {
+    /// The global snapshot before it, and the last entry of that.
+    pub(super) fn cut(&self) -> Option<(u64, Index)> {
+        (self.snapshot > 0).then(|| (self.snapshot, self.first.saturating_sub(1)))
+    }
+
     /// Reads a name without its folder.
     pub fn parse(name: &str) -> Option<Self> {
         let (entries, rest) = name.split_once('.')?;

@@ -10,6 +10,7 @@ use crate::disk::line;
 use crate::types::{Index, ServerId, Term};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 const VERSION: u32 = 1;
 
@@ -22,7 +23,7 @@ pub struct Manifest {
     /// The leader that wrote it.
     pub server: ServerId,
     pub term: Term,
-    /// Milliseconds since 1970.
+    /// Milliseconds since 1970; later than those before it, and than those of the cluster that this one was restored from.
     pub time_ms: u64,
     /// In the order of their targets; each is a restore point, with those that it is based on.
     pub files: Vec<Archived>,
@@ -48,6 +49,57 @@ pub struct Archived {
 pub struct Part {
     pub bytes: u64,
     pub crc: u32,
+}
+
+impl Archived {
+    pub(super) fn part(&self, shard: &Shard, part: usize) -> String {
+        shard.part(&self.file.name, self.term, part)
+    }
+
+    pub(super) fn read(&self, objects: &dyn Objects, shard: &Shard, part: usize) -> Result<Bytes> {
+        let (name, known) = (self.part(shard, part), self.parts[part]);
+        let bytes = objects.read(&name)?;
+        match bytes.len() as u64 == known.bytes && crc32c::crc32c(&bytes) == known.crc {
+            true => Ok(bytes),
+            false => Err(ArchiveError::corrupt(&name, "the checksum differs")),
+        }
+    }
+}
+
+/// The manifests of a shard.
+#[derive(Default)]
+pub(super) struct Manifests {
+    /// The newest that can be read.
+    pub sound: Option<Manifest>,
+    /// What is wrong with those after it.
+    pub damaged: Vec<String>,
+    /// The highest number that is taken.
+    pub last: u64,
+}
+
+impl Manifests {
+    pub fn read(objects: &dyn Objects, shard: &Shard) -> Result<Self> {
+        let listed = objects.list(&shard.manifests())?;
+        let mut found = Self::default();
+        for number in listed
+            .iter()
+            .rev()
+            .filter_map(|one| layout::number(&one.name))
+        {
+            found.last = found.last.max(number);
+            let name = shard.manifest(number);
+            let bytes = objects.read(&name)?;
+            match Manifest::decode(&name, &bytes) {
+                Ok(manifest) => found.sound = Some(manifest),
+                Err(error) => found.damaged.push(error.to_string()),
+            }
+            // One of a later version is whole too, and those before it don't count.
+            if line::open(&bytes).is_ok() {
+                break;
+            }
+        }
+        Ok(found)
+    }
 }
 
 impl Manifest {
@@ -88,15 +140,19 @@ impl Manifest {
     pub fn retain(&mut self, keep: Keep) {
         let mut checkpoints = self.checkpoints();
         checkpoints.retain(keep);
-        let kept = |one: &Archived| {
-            checkpoints
-                .files
-                .iter()
-                .any(|file| file.name == one.file.name)
-        };
-        self.files.retain(kept);
+        let kept: BTreeSet<&str> = checkpoints.files.iter().map(|file| &*file.name).collect();
+        self.files.retain(|one| kept.contains(&*one.file.name));
         let oldest = self.oldest();
         self.missing.retain(|(_, last)| *last > oldest);
+    }
+
+    /// Forgets the files that lack a part, by its name with the folder, and all that are based on them.
+    pub(super) fn forget(&mut self, shard: &Shard, lacks: impl Fn(&str) -> bool) {
+        let mut bases = BTreeSet::from([0]);
+        self.files.retain(|one| {
+            let is_whole = !(0..one.parts.len()).any(|part| lacks(&one.part(shard, part)));
+            is_whole && bases.contains(&one.file.base) && bases.insert(one.file.meta.index)
+        });
     }
 
     pub fn encode(&self) -> Bytes {

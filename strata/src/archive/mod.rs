@@ -12,16 +12,24 @@
 //! together ([`crate::machine::Cut`]).
 //!
 //! [`objects`] is what is asked of storage, [`place`] which storage a URL means ([`remote`], [`webhdfs`]), [`layout`] the
-//! names of objects, [`manifest`] and [`entries`] their bytes, [`upload`] how files become objects.
+//! names of objects, [`manifest`] and [`entries`] their bytes, [`upload`] how files become objects, [`joined`] how small pieces of the
+//! log become large ones. [`catalog`] finds the clusters of an archive and [`stock`] what there is of each; [`plan`] chooses from
+//! that for a restore. [`named`] keeps restore points under a name, and [`running`] asks whether a cluster still runs.
 
+pub mod catalog;
 pub mod entries;
+pub mod joined;
 pub mod layout;
 pub mod manifest;
+pub mod named;
 pub mod objects;
 pub mod place;
+mod plan;
 mod remote;
 pub mod restore;
 mod retention;
+pub mod running;
+pub mod stock;
 #[cfg(test)]
 mod storage_tests;
 #[cfg(test)]
@@ -54,6 +62,12 @@ pub enum ArchiveError {
     Missing { object: String },
     #[error("{object}: corrupt: {what}")]
     Corrupt { object: String, what: String },
+    /// There was more than can be restored; `left` asks for the most that can.
+    #[error("{what}. What is left can be restored with {}, or with --accept-loss", left.flags())]
+    Incomplete {
+        what: String,
+        left: Box<restore::Wanted>,
+    },
     /// What was asked for can't be; the text says what to do.
     #[error("{0}")]
     Refused(String),
@@ -83,6 +97,21 @@ pub struct Settings {
 }
 
 impl ArchiveError {
+    fn failed(object: &str, why: impl ToString) -> Self {
+        Self::Failed {
+            object: object.to_owned(),
+            why: why.to_string(),
+        }
+    }
+
+    /// The object that is damaged or gone, if that is what is wrong.
+    fn damaged(&self) -> Option<&str> {
+        match self {
+            Self::Missing { object } | Self::Corrupt { object, .. } => Some(object),
+            _ => None,
+        }
+    }
+
     fn corrupt(object: &str, what: impl Into<String>) -> Self {
         Self::Corrupt {
             object: object.to_owned(),

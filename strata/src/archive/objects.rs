@@ -26,6 +26,14 @@ pub trait Objects: Send + Sync {
     fn folders(&self, folder: &str) -> Result<Vec<String>>;
     /// Removes an object, if there is one.
     fn remove(&self, name: &str) -> Result<()>;
+    /// Removes an empty folder, where folders are more than a part of names.
+    fn remove_folder(&self, _folder: &str) -> Result<()> {
+        Ok(())
+    }
+    /// Removes what writes left behind that failed long ago.
+    fn tidy(&self) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// Objects in memory, for the simulation and for tests: they can be out of reach, or get out of reach at a certain step.
@@ -78,6 +86,11 @@ impl MemoryObjects {
 }
 
 impl Stored {
+    fn below(&self, folder: &str) -> impl Iterator<Item = (&String, &Bytes)> {
+        let from = self.objects.range(folder.to_owned()..);
+        from.take_while(move |(name, _)| name.starts_with(folder))
+    }
+
     fn reach(&self, object: &str) -> Result<()> {
         match self.unreachable {
             false => Ok(()),
@@ -134,7 +147,7 @@ impl Objects for MemoryObjects {
     fn list(&self, folder: &str) -> Result<Vec<Listed>> {
         let state = self.0.lock();
         state.reach(folder)?;
-        let found = state.objects.iter().filter_map(|(name, bytes)| {
+        let found = state.below(folder).filter_map(|(name, bytes)| {
             let name = inside(name, folder).filter(|name| !name.contains('/'))?;
             Some(Listed {
                 name: name.to_owned(),
@@ -147,7 +160,7 @@ impl Objects for MemoryObjects {
     fn folders(&self, folder: &str) -> Result<Vec<String>> {
         let state = self.0.lock();
         state.reach(folder)?;
-        let names = state.objects.keys();
+        let names = state.below(folder).map(|(name, _)| name);
         let found = names.filter_map(|name| Some(inside(name, folder)?.split_once('/')?.0));
         let found: BTreeSet<&str> = found.collect();
         Ok(found.into_iter().map(str::to_owned).collect())

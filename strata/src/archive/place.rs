@@ -43,14 +43,18 @@ impl Place {
             "s3" => Bucket::of(authority, &path, environment)
                 .map(Place::S3)
                 .map_err(refused),
-            "webhdfs" | "swebhdfs" => Ok(Place::WebHdfs(Address {
-                base: format!(
-                    "{}://{authority}/webhdfs/v1",
-                    if scheme == "webhdfs" { "http" } else { "https" }
-                ),
-                folder: path,
-                user: environment("HADOOP_USER_NAME"),
-            })),
+            "webhdfs" | "swebhdfs" if !authority.split(',').any(str::is_empty) => {
+                let http = if scheme == "webhdfs" { "http" } else { "https" };
+                let mut bases = authority
+                    .split(',')
+                    .map(|node| format!("{http}://{node}/webhdfs/v1"));
+                Ok(Place::WebHdfs(Address {
+                    base: bases.next().unwrap_or_default(),
+                    others: bases.collect(),
+                    folder: path,
+                    user: environment("HADOOP_USER_NAME").filter(|user| !user.is_empty()),
+                }))
+            }
             _ => Err(refused(format!("expected {FORMS}"))),
         }
     }
@@ -100,11 +104,12 @@ mod tests {
         assert_eq!((&*bucket.name, &*bucket.folder), ("cellar", "strata/a"));
         assert_eq!(
             parse(
-                "webhdfs://namenode:9870/a/b",
+                "webhdfs://namenode:9870,standby:9870/a/b",
                 &[("HADOOP_USER_NAME", "strata")]
             ),
             Ok(Place::WebHdfs(Address {
                 base: "http://namenode:9870/webhdfs/v1".into(),
+                others: vec!["http://standby:9870/webhdfs/v1".into()],
                 folder: "a/b".into(),
                 user: Some("strata".into()),
             }))
@@ -119,6 +124,7 @@ mod tests {
             ("s3:///a", &KEYS, "expected a folder"),
             ("s3://id:secret@cellar/a", &KEYS, "from the environment"),
             ("s3://cellar/a?b=c", &KEYS, "nothing may follow"),
+            ("webhdfs://a:1,/a", &KEYS, "expected a folder"),
             ("ftp://host/a", &KEYS, "expected a folder"),
             ("", &KEYS, "expected a folder"),
             ("file://host/a", &KEYS, "expected a folder"),

@@ -12,11 +12,15 @@ use object_store::{
 };
 use std::fmt;
 use std::future::Future;
+use std::io::ErrorKind::{DirectoryNotEmpty, NotFound};
 use std::time::Duration;
 
 /// For one request, before it counts as failed: whoever archives tries again by itself.
 const REQUEST: Duration = Duration::from_secs(30);
 const RETRIES: Duration = Duration::from_secs(10);
+/// A conditional write is tried so often while others get in its way.
+const CONFLICTS: u32 = 5;
+const AFTER_CONFLICT: Duration = Duration::from_millis(50);
 /// Asks for the credentials of the machine, from the cloud that it is in.
 const FROM_CLOUD: (&str, &str) = ("STRATA_S3_CREDENTIALS", "cloud");
 
@@ -111,6 +115,8 @@ pub struct Remote {
     store: Box<dyn ObjectStore>,
     /// Before all names.
     folder: Path,
+    /// Where it is a folder of this machine.
+    root: Option<std::path::PathBuf>,
     requests: Requests,
 }
 
@@ -127,6 +133,7 @@ impl Remote {
         Ok(Self {
             store: Box::new(store),
             folder: Path::default(),
+            root: Some(folder.to_owned()),
             requests: Requests::new()?,
         })
     }
@@ -155,6 +162,8 @@ impl Remote {
         let mut builder = builder
             .with_bucket_name(&bucket.name)
             .with_conditional_put(S3ConditionalPut::ETagMatch)
+            // Objects go one by one anyway, and not every store can delete in bulk.
+            .with_disable_bulk_delete(true)
             .with_client_options(ClientOptions::new().with_timeout(REQUEST))
             .with_retry(retry);
         if let Some(region) = &bucket.region {
@@ -167,6 +176,7 @@ impl Remote {
         Ok(Self {
             store: Box::new(builder.build().map_err(failed)?),
             folder: Path::from(bucket.folder.as_str()),
+            root: None,
             requests: Requests::new()?,
         })
     }
@@ -189,24 +199,56 @@ fn error(name: &str, error: object_store::Error) -> ArchiveError {
     let object = name.to_owned();
     match error {
         object_store::Error::NotFound { .. } => ArchiveError::Missing { object },
-        error => ArchiveError::Failed {
-            object,
-            why: error.to_string(),
-        },
+        error => failure(name, error),
+    }
+}
+
+fn failure(name: &str, error: object_store::Error) -> ArchiveError {
+    match error.to_string() {
+        why if why.contains("NoSuchBucket") => {
+            ArchiveError::failed(name, "there is no such bucket; strata makes none")
+        }
+        why => ArchiveError::failed(name, why.replace('\n', " ")),
     }
 }
 
 impl Objects for Remote {
     fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
         self.put_as(name, bytes, PutMode::Overwrite)
-            .map_err(|cause| error(name, cause))
+            .map_err(|cause| failure(name, cause))
     }
 
     fn create(&self, name: &str, bytes: Bytes) -> Result<bool> {
-        match self.put_as(name, bytes, PutMode::Create) {
-            Ok(()) => Ok(true),
-            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-            Err(cause) => Err(error(name, cause)),
+        for conflicts in 0..CONFLICTS {
+            std::thread::sleep(AFTER_CONFLICT * conflicts);
+            match self.put_as(name, bytes.clone(), PutMode::Create) {
+                Ok(()) => return Ok(true),
+                // Also said of 409, which only means that another request for this name was under way.
+                Err(object_store::Error::AlreadyExists { .. }) => {}
+                Err(cause) => return Err(failure(name, cause)),
+            }
+            match self.requests.wait(self.store.head(&self.path(name))) {
+                Ok(_) => return Ok(false),
+                Err(object_store::Error::NotFound { .. }) => {}
+                Err(cause) => return Err(error(name, cause)),
+            }
+        }
+        Err(ArchiveError::failed(
+            name,
+            "other requests for it were under way, again and again",
+        ))
+    }
+
+    fn remove_folder(&self, folder: &str) -> Result<()> {
+        match self
+            .root
+            .as_ref()
+            .map(|root| std::fs::remove_dir(root.join(folder)))
+        {
+            Some(Err(error)) if ![NotFound, DirectoryNotEmpty].contains(&error.kind()) => {
+                Err(ArchiveError::failed(folder, error))
+            }
+            _ => Ok(()),
         }
     }
 

@@ -9,18 +9,16 @@
 //! The last entry of the log is new: it says who belongs to the restored cluster, which has no name yet. The same archive,
 //! point and members give the same folder, so every server can be restored by itself, at the same time.
 
-use super::entries::Entries;
-use super::layout::{self, LogPiece, Shard};
-use super::manifest::Archived;
-use super::writer::pieces;
-use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result};
+pub use super::catalog::clusters;
+use super::plan::{self, Plan, Source};
+pub use super::stock::{Stock, newest_snapshot, stocks};
+use super::{ArchiveError, Objects, Result};
 use crate::checkpoint::file::replace_header;
-use crate::checkpoint::{self, FileRef, io_error};
+use crate::checkpoint::{self, io_error};
 use crate::disk::{Disk, RealDisk};
 use crate::log::DeltaLog;
 use crate::offline::{self, OfflineError, Point};
 use crate::parallel::in_parallel;
-use crate::shards::Layout;
 use crate::store;
 use crate::types::{
     ClusterId, Entry, EntryKind, HardState, Index, Lineage, Membership, ServerId, ShardId, Term,
@@ -52,6 +50,22 @@ pub struct Wanted {
     pub voters: Option<BTreeSet<ServerId>>,
 }
 
+impl Wanted {
+    /// Cluster and point, as `strata restore` is told them.
+    pub fn flags(&self) -> String {
+        let to = match self.point {
+            Point::Latest => "--to latest".into(),
+            Point::Index(index) => format!("--to {index}"),
+            Point::Time(time_ms) => format!("--to @{time_ms}"),
+        };
+        match self.cluster {
+            Which::Only => to,
+            Which::Newest => format!("--cluster newest {to}"),
+            Which::Named(name) => format!("--cluster {name} {to}"),
+        }
+    }
+}
+
 #[deprecated(note = "it is called RestoredCluster")]
 pub type Restored = RestoredCluster;
 
@@ -70,33 +84,8 @@ pub struct RestoredCluster {
     pub bytes: u64,
     /// The same of each shard but the first.
     pub other_shards: Vec<RestoredCluster>,
-}
-
-/// What of an archive makes up a folder.
-struct Plan {
-    layout: Layout,
-    snapshot: u64,
-    shards: Vec<Source>,
-}
-
-/// Where a state of the past of one shard is.
-struct Source {
-    cluster: ClusterId,
-    shard: Shard,
-    lineage: Lineage,
-    /// The files of the checkpoint, the full one first.
-    chain: Vec<Archived>,
-    /// The log after it.
-    run: Vec<LogPiece>,
-    /// No entry after this one is wanted, and none that was archived later.
-    until: (Index, u64),
-}
-
-/// All that an archive has of a shard.
-pub struct Stock {
-    pub shard: Shard,
-    pub manifest: Manifest,
-    pub pieces: Vec<LogPiece>,
+    /// What is damaged in the archive, and was not needed.
+    pub left_out: Vec<String>,
 }
 
 /// Restores into a folder, which is made if it is missing and must hold no data.
@@ -110,10 +99,10 @@ pub fn restore_folder(
         let found = RealDisk::open_shared(out).map_err(|error| about(error.into()))?;
         offline::must_be_free(&found).map_err(about)?;
     }
-    // Nothing is made before it is certain that there is something to put in.
-    let plan = Plan::find(objects, wanted)?;
-    let into = RealDisk::open_exclusive(out).map_err(|error| about(error.into()))?;
-    plan.fetch(objects, wanted, Arc::new(into))
+    restore_onto(objects, wanted, || {
+        let into = RealDisk::open_exclusive(out).map_err(|error| about(error.into()))?;
+        Ok(Arc::new(into))
+    })
 }
 
 /// Restores onto a disk that holds no data.
@@ -122,141 +111,46 @@ pub fn restore(
     wanted: &Wanted,
     into: Arc<dyn Disk>,
 ) -> Result<RestoredCluster> {
-    Plan::find(objects, wanted)?.fetch(objects, wanted, into)
+    restore_onto(objects, wanted, || Ok(into.clone()))
 }
 
-/// The clusters of an archive, each with its newest manifest; the one that was archived last comes last.
-pub fn clusters(objects: &dyn Objects) -> Result<Vec<(ClusterId, Manifest)>> {
-    let mut found = Vec::new();
-    for folder in objects.folders("")? {
-        let Ok(name) = u64::from_str_radix(&folder, 16) else {
-            continue;
-        };
-        let cluster = ClusterId(name);
-        if let Some(manifest) = Manifest::newest(objects, &Shard::of(cluster, FIRST_SHARD))? {
-            found.push((cluster, manifest));
-        }
-    }
-    found.sort_by_key(|(_, manifest)| manifest.time_ms);
-    Ok(found)
-}
-
-fn choose(objects: &dyn Objects, which: Which) -> Result<(ClusterId, Manifest)> {
-    let mut found = clusters(objects)?;
-    let names: Vec<String> = found.iter().map(|(name, _)| name.to_string()).collect();
-    let chosen = match which {
-        Which::Named(wanted) => found.into_iter().find(|(name, _)| *name == wanted),
-        Which::Only if found.len() > 1 => {
-            return Err(ArchiveError::Refused(format!(
-                "there are several clusters, the one that was archived last is the last of these: {}; name one of them \
-                 with --cluster, or `newest`",
-                names.join(", ")
-            )));
-        }
-        Which::Only | Which::Newest => found.pop(),
-    };
-    chosen.ok_or_else(|| {
-        ArchiveError::Refused(match names.is_empty() {
-            true => "no cluster was archived there".into(),
-            false => format!("there is no such cluster; there is: {}", names.join(", ")),
-        })
+/// Nothing is opened before it is certain that there is something to put in.
+fn restore_onto(
+    objects: &dyn Objects,
+    wanted: &Wanted,
+    open: impl Fn() -> Result<Arc<dyn Disk>>,
+) -> Result<RestoredCluster> {
+    let (restored, left_out) = plan::follow(objects, wanted, |plan| {
+        let into = open()?;
+        offline::must_be_free(into.as_ref())
+            .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+        plan.fetch(objects, wanted, into)
+    })?;
+    Ok(RestoredCluster {
+        left_out,
+        ..restored
     })
 }
 
-/// What there is of each shard of a cluster, of which `first` is the newest manifest of the first.
-pub fn stocks(objects: &dyn Objects, cluster: ClusterId, first: &Manifest) -> Result<Vec<Stock>> {
-    let shards = 0..=first.bounds.len() as u32;
-    let stocks = shards.map(|number| {
-        let shard = Shard::of(cluster, number);
-        let manifest = match number {
-            FIRST_SHARD => Some(first.clone()),
-            _ => Manifest::newest(objects, &shard)?,
-        };
-        let manifest = manifest
-            .ok_or_else(|| ArchiveError::Refused(format!("shard {number} was not archived yet")))?;
-        let pieces = pieces(objects, &shard)?;
-        Ok(Stock {
-            shard,
-            manifest,
-            pieces,
-        })
-    });
-    stocks.collect()
-}
-
-/// The newest global snapshot up to a time that all shards can go back to, with the last entry of each.
-pub fn newest_snapshot(stocks: &[Stock], until_ms: u64) -> Option<(u64, Vec<Index>)> {
-    let first = stocks.first()?.pieces.iter().map(|piece| piece.snapshot);
-    let mut known: Vec<u64> = first
-        .filter(|number| (1..=until_ms).contains(number))
-        .collect();
-    known.sort_unstable();
-    known.into_iter().rev().find_map(|number| {
-        let cuts = stocks.iter().map(|stock| stock.cut_by(number));
-        Some((number, cuts.collect::<Option<_>>()?))
-    })
-}
-
-impl Stock {
-    /// The last entry that belongs to a global snapshot, if there is everything up to it.
-    fn cut_by(&self, snapshot: u64) -> Option<Index> {
-        let mut pieces = self.pieces.iter();
-        let cut = pieces.find(|piece| piece.snapshot == snapshot)?.first - 1;
-        let mut files = self.manifest.files.iter().rev();
-        let tip = files
-            .find(|one| one.file.meta.index <= cut)?
-            .file
-            .meta
-            .index;
-        let run = layout::run(tip, self.pieces.clone());
-        let reached = run.last().map_or(tip, |piece| piece.last);
-        (reached >= cut).then_some(cut)
+/// Has `restore` go on with what is left wherever something is missing; `lost` hears what that is.
+pub fn accepting_loss<T>(
+    wanted: &Wanted,
+    mut lost: impl FnMut(String),
+    restore: impl Fn(&Wanted) -> Result<T>,
+) -> Result<T> {
+    let mut wanted = wanted.clone();
+    loop {
+        match restore(&wanted) {
+            Err(ArchiveError::Incomplete { what, left }) => {
+                lost(what);
+                wanted = *left;
+            }
+            restored => return restored,
+        }
     }
 }
 
 impl Plan {
-    fn find(objects: &dyn Objects, wanted: &Wanted) -> Result<Self> {
-        let (cluster, manifest) = choose(objects, wanted.cluster)?;
-        let layout = Layout::with_bounds(manifest.bounds.clone());
-        let layout =
-            layout.map_err(|error| ArchiveError::corrupt("manifest", error.to_string()))?;
-        let stocks = stocks(objects, cluster, &manifest)?;
-        let until = match wanted.point {
-            Point::Latest => (Index::MAX, u64::MAX),
-            Point::Index(index) => (index, u64::MAX),
-            Point::Time(time_ms) => (Index::MAX, time_ms),
-        };
-        if layout.shards() == 1 {
-            let sources = stocks
-                .into_iter()
-                .map(|stock| Source::find(cluster, stock, until));
-            return Ok(Self {
-                layout,
-                snapshot: 0,
-                shards: sources.collect::<Result<_>>()?,
-            });
-        }
-        if until.0 < Index::MAX {
-            let what =
-                "it has several shards, and each counts its own entries: name a time, or `latest`";
-            return Err(ArchiveError::Refused(what.into()));
-        }
-        let Some((snapshot, cuts)) = newest_snapshot(&stocks, until.1) else {
-            let what =
-                "it has several shards, and no global snapshot that is as old and whole is kept";
-            return Err(ArchiveError::Refused(what.into()));
-        };
-        let sources = stocks
-            .into_iter()
-            .zip(cuts)
-            .map(|(stock, cut)| Source::find(cluster, stock, (cut, u64::MAX)));
-        Ok(Self {
-            layout,
-            snapshot,
-            shards: sources.collect::<Result<_>>()?,
-        })
-    }
-
     /// Fetches everything and writes the folder.
     fn fetch(
         &self,
@@ -268,7 +162,10 @@ impl Plan {
         let log = |shard, log: &mut DeltaLog| {
             let none = || ArchiveError::corrupt("manifest", "a shard is missing");
             let source = sources.next().ok_or_else(none)?;
-            Ok((source, source.fetch_log(objects, wanted, shard, log)?))
+            Ok((
+                source,
+                source.fetch_log(objects, wanted, self.cluster, shard, log)?,
+            ))
         };
         let files = |part: Arc<dyn Disk>, (source, restored): (&Source, RestoredCluster)| {
             let files = source.fetch_files(objects, part.as_ref(), restored.lineage)?;
@@ -288,54 +185,12 @@ impl Plan {
 }
 
 impl Source {
-    fn find(cluster: ClusterId, stock: Stock, until: (Index, u64)) -> Result<Self> {
-        let Stock {
-            shard,
-            manifest,
-            pieces,
-        } = stock;
-        let checkpoints = manifest.checkpoints();
-        let mut files = checkpoints.files.iter().rev();
-        let early = |file: &&FileRef| file.meta.index <= until.0 && file.time_ms <= until.1;
-        let Some(tip) = files.find(early).map(|file| file.meta.index) else {
-            let oldest = checkpoints.files.first();
-            return Err(ArchiveError::Refused(match oldest {
-                Some(file) => format!(
-                    "nothing as old is kept: the oldest restore point is {}, of @{}",
-                    file.meta.index, file.time_ms
-                ),
-                None => "no checkpoint was archived yet".into(),
-            }));
-        };
-        let chain = checkpoints.chain_to(tip);
-        let named = |file: &FileRef| {
-            let mut files = manifest.files.iter();
-            files.find(|one| one.file.name == file.name).cloned()
-        };
-        let run = layout::run(tip, pieces);
-        let reached = run.last().map_or(tip, |piece| piece.last);
-        if until.0 < Index::MAX && reached < until.0 {
-            return Err(ArchiveError::Refused(format!(
-                "{} can't be reached: after the restore point {tip} the log goes on to {reached}",
-                until.0
-            )));
-        }
-        let run = run.into_iter().filter(|piece| piece.first <= until.0);
-        Ok(Self {
-            cluster,
-            shard,
-            lineage: manifest.lineage,
-            chain: chain.iter().filter_map(named).collect(),
-            run: run.collect(),
-            until,
-        })
-    }
-
     /// Appends the log of a shard, without a sync.
     fn fetch_log(
         &self,
         objects: &dyn Objects,
         wanted: &Wanted,
+        cluster: ClusterId,
         shard: ShardId,
         log: &mut DeltaLog,
     ) -> Result<RestoredCluster> {
@@ -348,13 +203,14 @@ impl Source {
         let mut end = (tip.index, tip.term);
         let mut members = tip.members;
         let mut bytes = 0;
-        for pieces in self.run.chunks(AT_ONCE) {
-            for piece in in_parallel(pieces, AT_ONCE, |piece| self.read(objects, *piece))? {
-                let (mut piece, length) = piece;
-                if piece.time_ms > self.until.1 {
-                    break;
-                }
-                let wanted = end.0 + 1..=self.until.0;
+        for some in self.log.chunks(AT_ONCE) {
+            let read = in_parallel(some, AT_ONCE, |object| self.stock.fetch(objects, object))?;
+            bytes += read
+                .iter()
+                .map(|(_, bytes)| bytes.len() as u64)
+                .sum::<u64>();
+            for (_, mut piece) in read.into_iter().flat_map(|(pieces, _)| pieces) {
+                let wanted = end.0 + 1..=self.index;
                 piece.entries.retain(|entry| wanted.contains(&entry.index));
                 for entry in &piece.entries {
                     end = follow(end, entry)?;
@@ -362,7 +218,6 @@ impl Source {
                         members = read_members(entry)?;
                     }
                 }
-                bytes += length;
                 log.append_to(shard, None, &piece.entries, None, piece.time_ms)?;
             }
         }
@@ -380,10 +235,11 @@ impl Source {
             commit: index,
         };
         log.append_to(shard, None, &[last], Some(state), crate::server::now_ms())?;
-        // Nor with those of another cluster that had come as far.
-        let origin = Lineage(self.lineage.0 ^ self.cluster.0);
+        // Not the same as of another cluster that had come as far, nor as for other members.
+        let for_whom = xxhash_rust::xxh3::xxh3_64(&members.encode());
+        let origin = Lineage(self.stock.manifest.lineage.0 ^ cluster.0 ^ for_whom);
         Ok(RestoredCluster {
-            cluster: self.cluster,
+            cluster,
             snapshot: 0,
             index: end.0,
             term: end.1,
@@ -392,17 +248,8 @@ impl Source {
             members,
             bytes,
             other_shards: Vec::new(),
+            left_out: Vec::new(),
         })
-    }
-
-    fn read(&self, objects: &dyn Objects, piece: LogPiece) -> Result<(Entries, u64)> {
-        let name = self.shard.piece(piece);
-        let bytes = objects.read(&name)?;
-        let entries = Entries::decode(&name, &bytes)?;
-        if entries.lineage != self.lineage {
-            return Err(ArchiveError::corrupt(&name, "of another history"));
-        }
-        Ok((entries, bytes.len() as u64))
     }
 
     /// Writes the checkpoint files, and the manifest that makes the folder whole; returns their bytes.
@@ -428,13 +275,7 @@ impl Source {
         }
         in_parallel(&jobs, AT_ONCE, |&(at, part, offset)| {
             let (file, left) = &files[at];
-            let archived = &self.chain[at];
-            let name = self.shard.part(&file.name, archived.term, part);
-            let mut bytes = Vec::from(objects.read(&name)?);
-            let known = archived.parts[part];
-            if bytes.len() as u64 != known.bytes || crc32c::crc32c(&bytes) != known.crc {
-                return Err(ArchiveError::corrupt(&name, "the checksum differs"));
-            }
+            let mut bytes = Vec::from(self.chain[at].read(objects, &self.stock.shard, part)?);
             if part == 0 {
                 replace_header(&file.name, &mut bytes, &file.header(lineage))?;
             }
@@ -446,7 +287,7 @@ impl Source {
                     _ => Ok(()),
                 }
             });
-            Ok(written.map_err(io_error(&file.name))?)
+            Ok::<_, ArchiveError>(written.map_err(io_error(&file.name))?)
         })?;
         into.sync_folder(checkpoint::FOLDER)
             .map_err(io_error(checkpoint::FOLDER))?;
@@ -478,10 +319,11 @@ fn read_members(entry: &Entry) -> Result<Membership> {
 /// Who belongs to the restored cluster. A change that was under way is as good as done; the cluster gets a name of its own,
 /// and its servers are where their configurations say.
 fn settle(members: Membership, voters: Option<&BTreeSet<ServerId>>) -> Membership {
-    let voters = voters.cloned().unwrap_or(members.voters);
-    Membership {
-        learners: members.learners.difference(&voters).copied().collect(),
-        voters,
-        ..Membership::default()
+    match voters {
+        Some(voters) => Membership::of(voters.iter().copied()),
+        None => Membership {
+            learners: &members.learners - &members.voters,
+            ..Membership::of(members.voters)
+        },
     }
 }

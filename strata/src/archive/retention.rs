@@ -3,15 +3,25 @@
 //!
 //! What a later leader archives is left alone, and so is whatever this program has not named.
 
+use super::joined::{self, Joining};
 use super::layout::{self, LogPiece, Shard};
+use super::objects::Listed;
 use super::{Manifest, Objects, Result};
+use crate::parallel::in_parallel;
 use std::collections::BTreeSet;
 
 /// Manifests that stay, for people who want to know how it came about.
 const MANIFESTS_KEPT: u64 = 3;
 
-/// Removes what `manifest`, the newest one, makes superfluous.
-pub fn sweep(objects: &dyn Objects, shard: &Shard, manifest: &Manifest) -> Result<()> {
+/// Removes what `manifest`, the newest one, makes superfluous, and joins the log that has aged. `parts`: those that were there
+/// before its last checkpoint.
+pub fn sweep(
+    objects: &dyn Objects,
+    shard: &Shard,
+    manifest: &Manifest,
+    parts: &[Listed],
+    joining: Joining,
+) -> Result<()> {
     let files = manifest.files.iter();
     let needed: BTreeSet<String> = files
         .map(|one| layout::parts(&one.file.name, one.term))
@@ -20,17 +30,29 @@ pub fn sweep(objects: &dyn Objects, shard: &Shard, manifest: &Manifest) -> Resul
         let end = name.rfind('.').map_or(0, |dot| dot + 1);
         needed.contains(&name[..end])
     };
-    for part in objects.list(&shard.checkpoints())? {
+    for part in parts {
         let ours = layout::term_of_part(&part.name).is_some_and(|term| term <= manifest.term);
         if ours && !is_needed(&part.name) {
             objects.remove(&format!("{}/{}", shard.checkpoints(), part.name))?;
         }
     }
     let oldest = manifest.oldest();
-    for listed in objects.list(&shard.log())? {
-        if LogPiece::parse(&listed.name).is_some_and(|piece| piece.last <= oldest) {
-            objects.remove(&format!("{}/{}", shard.log(), listed.name))?;
+    let pieces = objects.list(&shard.log())?.into_iter();
+    let pieces = pieces.filter_map(|one| Some((LogPiece::parse(&one.name)?, one.bytes)));
+    let (past, pieces): (Vec<_>, Vec<_>) = pieces.partition(|(piece, _)| piece.last <= oldest);
+    in_parallel(&past, joining.at_once, |(piece, _)| {
+        objects.remove(&shard.piece(*piece))
+    })?;
+    for folder in joined::folders(objects, shard)? {
+        let all = joined::list(objects, &folder)?.into_iter();
+        let (past, kept): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
+        in_parallel(&past, joining.at_once, |object| {
+            objects.remove(&object.name)
+        })?;
+        if !kept.is_empty() {
+            break;
         }
+        objects.remove_folder(&folder)?;
     }
     for listed in objects.list(&shard.manifests())? {
         if let Some(number) = layout::number(&listed.name)
@@ -39,5 +61,6 @@ pub fn sweep(objects: &dyn Objects, shard: &Shard, manifest: &Manifest) -> Resul
             objects.remove(&shard.manifest(number))?;
         }
     }
-    Ok(())
+    joining.join(objects, shard, &pieces, manifest.tip())?;
+    objects.tidy()
 }

@@ -1,5 +1,5 @@
 //! One behaviour, whatever the storage: a folder, HDFS (a mock of its HTTP interface), and the memory of the simulation.
-//! `harness/tests` has S3.
+//! `harness/tests` has real servers of S3, `cluster/tests` a real HDFS.
 
 use super::objects::{Listed, MemoryObjects};
 use super::place::Place;
@@ -11,6 +11,8 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use tokio::net::TcpSocket;
+use tokio::runtime::Runtime;
 
 /// What every storage must do.
 fn conforms(objects: &dyn Objects) {
@@ -62,39 +64,172 @@ fn memory_and_folders_conform() {
     assert!(place.open(false).is_err() && !none.exists());
 }
 
-#[test]
-fn hdfs_conforms_and_shows_no_file_that_is_not_whole() {
-    let hdfs = Arc::new(Mutex::new(Hdfs::default()));
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .unwrap();
+/// Serves on loopback while the runtime lives.
+fn serve(runtime: &Runtime, app: axum::Router) -> String {
     let listener = runtime
         .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
         .unwrap();
     let address = listener.local_addr().unwrap();
+    runtime.spawn(async move { axum::serve(listener, app).await });
+    address.to_string()
+}
+
+/// A port that is taken, and refuses connections.
+fn dead() -> (TcpSocket, String) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
+}
+
+/// Two name nodes of this HDFS, and before them one that is dead.
+fn with_hdfs(hdfs: Hdfs, test: impl FnOnce(&dyn Objects, &Mutex<Hdfs>, [String; 2])) {
+    let (hdfs, runtime) = (Arc::new(Mutex::new(hdfs)), Runtime::new().unwrap());
     let app = axum::Router::new()
         .fallback(answer)
         .with_state(hdfs.clone());
-    runtime.spawn(async move { axum::serve(listener, app).await });
-    let objects = open(&format!("webhdfs://{address}/backup/strata"));
-    conforms(objects.as_ref());
+    let nodes = [(); 2].map(|()| serve(&runtime, app.clone()));
+    let (_port, dead) = dead();
+    let objects = open(&format!(
+        "webhdfs://{dead},{}/backup/strata",
+        nodes.join(",")
+    ));
+    test(objects.as_ref(), &hdfs, nodes);
     let seen = hdfs.lock().unwrap();
-    let written = seen.written.iter();
-    let mut early = written.filter(|name| !name.starts_with("/backup/strata/unfinished/"));
-    assert_eq!(early.next(), None);
-    assert!(!seen.files.keys().any(|name| name.contains("unfinished/")));
-    runtime.shutdown_background();
+    let is_unfinished = |name: &String| name.starts_with("/backup/strata/unfinished/");
+    assert!(
+        seen.written.iter().all(is_unfinished),
+        "a file was seen before it was whole"
+    );
+    assert!(
+        !seen.files.keys().any(is_unfinished),
+        "a file is left behind"
+    );
 }
 
-/// A name node and a data node of HDFS, as the documentation of WebHDFS describes their answers.
+#[test]
+fn hdfs_conforms_also_of_an_old_version() {
+    for is_old in [false, true] {
+        with_hdfs(
+            Hdfs {
+                is_old,
+                ..Hdfs::default()
+            },
+            |objects, _, _| conforms(objects),
+        );
+    }
+}
+
+#[test]
+fn hdfs_conforms_while_a_data_node_is_dead() {
+    let (_port, dead) = dead();
+    with_hdfs(
+        Hdfs {
+            dead: Some(dead),
+            ..Hdfs::default()
+        },
+        |objects, _, _| conforms(objects),
+    );
+}
+
+#[test]
+fn whichever_name_node_is_active_is_found() {
+    with_hdfs(Hdfs::default(), |objects, hdfs, nodes| {
+        for standby in [&nodes[1], &nodes[0], &nodes[1]] {
+            hdfs.lock().unwrap().standby = vec![standby.clone()];
+            objects.put("a/b", standby.clone().into()).unwrap();
+            assert_eq!(objects.read("a/b").unwrap(), standby);
+        }
+        hdfs.lock().unwrap().standby = nodes.to_vec();
+        let error = objects.put("a/c", "c".into()).unwrap_err().to_string();
+        assert!(
+            error.contains("StandbyException") && !error.contains('\n'),
+            "{error}"
+        );
+    });
+}
+
+#[test]
+fn what_a_failed_write_leaves_in_hdfs_goes_at_once_or_when_it_is_old() {
+    with_hdfs(
+        Hdfs {
+            is_full: true,
+            ..Hdfs::default()
+        },
+        |objects, hdfs, _| {
+            let error = objects.put("a/b", "b".into()).unwrap_err().to_string();
+            assert!(
+                error.starts_with("a/b: DSQuotaExceededException"),
+                "{error}"
+            );
+            assert!(hdfs.lock().unwrap().files.is_empty());
+            hdfs.lock()
+                .unwrap()
+                .files
+                .insert("/backup/strata/unfinished/1".into(), Bytes::new());
+            for (age_ms, left) in [(0, 1), (3_600_000, 0)] {
+                hdfs.lock().unwrap().time_ms = crate::server::now_ms() - age_ms;
+                objects.tidy().unwrap();
+                assert_eq!(hdfs.lock().unwrap().files.len(), left);
+            }
+        },
+    );
+}
+
+#[test]
+fn s3_is_asked_again_after_a_conflict_and_needs_no_bulk_delete() {
+    // Conflicts that are still to come, and whether the object is there.
+    let state = Arc::new(Mutex::new((2, false)));
+    let answer = async |State(state): State<Arc<Mutex<(u32, bool)>>>, method: Method, _: Bytes| {
+        let mut state = state.lock().unwrap();
+        let status;
+        (status, *state) = match (method.as_str(), *state) {
+            ("PUT", (left @ 1.., there)) => (StatusCode::CONFLICT, (left - 1, there)),
+            ("PUT", (_, false)) | ("HEAD", (_, true)) => (StatusCode::OK, (0, true)),
+            ("PUT", same) => (StatusCode::PRECONDITION_FAILED, same),
+            ("HEAD", same) => (StatusCode::NOT_FOUND, same),
+            ("DELETE", _) => (StatusCode::OK, (0, false)),
+            (_, same) => (StatusCode::BAD_REQUEST, same),
+        };
+        (status, [("etag", "\"1\"")], "x")
+    };
+    let runtime = Runtime::new().unwrap();
+    let address = serve(
+        &runtime,
+        axum::Router::new()
+            .fallback(answer)
+            .with_state(state.clone()),
+    );
+    let environment = |name: &str| match name {
+        "AWS_ENDPOINT_URL" => Some(format!("http://{address}")),
+        "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("test".into()),
+        _ => None,
+    };
+    let objects = Place::parse("s3://cellar/a", &environment)
+        .unwrap()
+        .open(true)
+        .unwrap();
+    assert!(objects.create("one", "x".into()).unwrap());
+    assert!(!objects.create("one", "y".into()).unwrap());
+    objects.remove("one").unwrap();
+    assert_eq!(*state.lock().unwrap(), (0, false));
+}
+
+/// Name nodes and data nodes that answer as those of Hadoop 3.5 do, and are as strict as HttpFS.
 #[derive(Default)]
 struct Hdfs {
     files: BTreeMap<String, Bytes>,
     folders: BTreeSet<String>,
     /// Names under which bytes arrived.
     written: Vec<String>,
+    /// A data node that is named unless it is excluded.
+    dead: Option<String>,
+    standby: Vec<String>,
+    is_full: bool,
+    /// It lists all at once, and renames without options.
+    is_old: bool,
+    /// Of all files.
+    time_ms: u64,
 }
 
 impl Hdfs {
@@ -104,24 +239,34 @@ impl Hdfs {
         self.folders.extend(above.chain([path.to_owned()]));
     }
 
-    fn list(&self, folder: &str) -> Option<Response> {
+    fn list(&self, folder: &str, after: &str) -> Option<Response> {
         if !self.folders.contains(folder) {
             return None;
         }
         let inside = |path: &str| -> Option<String> {
             let name = path.strip_prefix(folder)?.strip_prefix('/')?;
-            (!name.contains('/')).then(|| name.to_owned())
+            (!name.contains('/') && name > after).then(|| name.to_owned())
         };
         let files = self.files.iter().filter_map(|(path, bytes)| {
             let name = inside(path)?;
-            Some(json!({"pathSuffix": name, "type": "FILE", "length": bytes.len()}))
+            Some(json!({"pathSuffix": name, "type": "FILE", "length": bytes.len(), "modificationTime": self.time_ms}))
         });
         let folders = self.folders.iter().filter_map(|path| {
             let name = inside(path)?;
             Some(json!({"pathSuffix": name, "type": "DIRECTORY", "length": 0}))
         });
-        let all: Vec<_> = files.chain(folders).collect();
-        Some(axum::Json(json!({"FileStatuses": {"FileStatus": all}})).into_response())
+        let mut all: Vec<_> = files.chain(folders).collect();
+        all.sort_by_key(|one| one["pathSuffix"].to_string());
+        let rest = all.split_off(if self.is_old {
+            all.len()
+        } else {
+            all.len().min(1)
+        });
+        let mut listing = json!({"FileStatuses": {"FileStatus": all}});
+        if !self.is_old {
+            listing = json!({"DirectoryListing": {"partialListing": listing, "remainingEntries": rest.len()}});
+        }
+        Some(axum::Json(listing).into_response())
     }
 
     fn rename(&mut self, from: &str, to: &str) -> bool {
@@ -156,19 +301,34 @@ async fn answer(
     };
     if let Some(path) = url.path().strip_prefix("/datanode") {
         return match method {
+            Method::PUT
+                if headers
+                    .get("content-type")
+                    .is_none_or(|kind| kind != "application/octet-stream") =>
+            {
+                StatusCode::BAD_REQUEST.into_response()
+            }
             Method::PUT => {
                 let (folder, _) = path.rsplit_once('/').unwrap();
                 hdfs.make_folder(folder);
                 hdfs.written.push(path.to_owned());
                 hdfs.files.insert(path.to_owned(), body);
-                StatusCode::CREATED.into_response()
+                match hdfs.is_full {
+                    true => exception(StatusCode::FORBIDDEN, "DSQuotaExceededException"),
+                    false => StatusCode::CREATED.into_response(),
+                }
             }
             _ => hdfs.files[path].clone().into_response(),
         };
     }
     let path = url.path().strip_prefix("/webhdfs/v1").unwrap();
     let path = path.trim_end_matches('/');
+    let dead = hdfs
+        .dead
+        .clone()
+        .filter(|_| value("excludedatanodes").as_deref() != Some("127.0.0.1"));
     let elsewhere = || {
+        let host = dead.as_deref().unwrap_or(host);
         let to = format!("http://{host}/datanode{path}");
         (StatusCode::TEMPORARY_REDIRECT, [("location", to)]).into_response()
     };
@@ -177,22 +337,38 @@ async fn answer(
     let found = match (method.as_str(), value("op").unwrap().as_str()) {
         ("PUT", "CREATE") => {
             assert!(body.is_empty(), "the name node takes no bytes");
+            assert!(value("createflag").unwrap().contains("SYNC_BLOCK"));
+            assert_eq!(value("blocksize").unwrap(), "1048576");
             Some(elsewhere())
+        }
+        _ if hdfs.standby.iter().any(|standby| standby == host) => {
+            Some(exception(StatusCode::FORBIDDEN, "StandbyException"))
         }
         ("GET", "OPEN") => is_there.then(elsewhere),
         ("GET", "GETFILESTATUS") => is_there.then(|| axum::Json(json!({})).into_response()),
-        ("GET", "LISTSTATUS") => hdfs.list(path),
+        ("GET", "LISTSTATUS") if hdfs.is_old => hdfs.list(path, ""),
+        ("GET", "LISTSTATUS_BATCH") if hdfs.is_old => Some(exception(
+            StatusCode::BAD_REQUEST,
+            "IllegalArgumentException",
+        )),
+        ("GET", "LISTSTATUS_BATCH") => hdfs.list(path, &value("startafter").unwrap_or_default()),
         ("PUT", "MKDIRS") => {
             hdfs.make_folder(path);
             Some(said(true))
+        }
+        ("PUT", "RENAME") if value("renameoptions").is_some() && !hdfs.is_old => {
+            let to = value("destination").unwrap();
+            hdfs.files.remove(&to);
+            hdfs.rename(path, &to).then(|| ().into_response())
         }
         ("PUT", "RENAME") => Some(said(hdfs.rename(path, &value("destination").unwrap()))),
         ("DELETE", "DELETE") => Some(said(hdfs.files.remove(path).is_some())),
         other => panic!("{other:?} is not asked"),
     };
-    found.unwrap_or_else(|| {
-        let exception = json!({"exception": "FileNotFoundException", "message": format!("{path} does not exist")});
-        let body = axum::Json(json!({"RemoteException": exception}));
-        (StatusCode::NOT_FOUND, body).into_response()
-    })
+    found.unwrap_or_else(|| exception(StatusCode::NOT_FOUND, "FileNotFoundException"))
+}
+
+fn exception(status: StatusCode, name: &str) -> Response {
+    let exception = json!({"exception": name, "message": "it is so\n\tat org.apache.hadoop"});
+    (status, axum::Json(json!({"RemoteException": exception}))).into_response()
 }

@@ -1,5 +1,8 @@
 //! A leader that archives into memory, and what comes back from there.
 
+mod damage;
+mod history;
+
 use super::restore::{RestoredCluster, Wanted, Which, restore};
 use super::writer::Lane;
 use super::{MemoryObjects, Writer};
@@ -118,7 +121,10 @@ fn latest() -> Wanted {
 }
 
 /// A server on what the archive gives, and what was said of it.
-fn back(objects: &MemoryObjects, wanted: &Wanted) -> Result<(Replica, RestoredCluster), String> {
+fn back(
+    objects: &dyn super::Objects,
+    wanted: &Wanted,
+) -> Result<(Replica, RestoredCluster), String> {
     let disk = Arc::new(SimDisk::new());
     let restored = restore(objects, wanted, disk.clone()).map_err(|error| error.to_string())?;
     let policy = Policy {
@@ -318,7 +324,6 @@ fn damage_is_found_with_its_object() {
     leader.put("key", "later");
     leader.pass(EVERY_MS + 10);
     let names = objects.names();
-    let (_, manifest) = super::restore::clusters(&objects).unwrap().pop().unwrap();
     for name in &names {
         objects.damage(name, 30);
         let findings = super::verify::verify(&objects);
@@ -330,11 +335,11 @@ fn damage_is_found_with_its_object() {
             Err(error) => error.to_string(),
         };
         let superseded = name.contains("/manifest/") && *name != newest(&names);
-        // Log before the newest checkpoint is needed for states of the past only.
-        let piece = super::layout::LogPiece::parse(name.rsplit('/').next().unwrap());
-        let past = piece.is_some_and(|piece| piece.last <= manifest.tip());
-        let needed = !superseded && !past;
-        assert_eq!(told.contains(name.as_str()), needed, "{name}: {told:?}");
+        assert_eq!(
+            told.contains(name.as_str()),
+            !superseded,
+            "{name}: {told:?}"
+        );
         objects.damage(name, 30);
     }
     assert!(back(&objects, &latest()).is_ok());

@@ -76,7 +76,10 @@ pub fn patiently<T>(patience: Duration, mut act: impl FnMut() -> Result<T>) -> R
     let mut pause = FIRST_PAUSE;
     loop {
         match act() {
-            Err(ArchiveError::Failed { .. }) if began.elapsed() + pause <= patience => {
+            Err(error @ ArchiveError::Failed { .. }) if began.elapsed() + pause <= patience => {
+                if pause == FIRST_PAUSE {
+                    tracing::error!("the archive is failing, and is tried again: {error}");
+                }
                 std::thread::sleep(pause);
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }

@@ -1,97 +1,212 @@
 //! Reads every byte of an archive and says what is wrong with it.
 
-use super::entries::Entries;
-use super::layout;
-use super::restore::{AT_ONCE, Stock, clusters, stocks};
+use super::catalog::{Catalog, NONE};
+use super::layout::LogObject;
+use super::named::{self, NamedPoint};
+use super::restore::AT_ONCE;
+use super::stock::Stock;
 use super::{ArchiveError, Objects, Result};
 use crate::offline::Finding;
 use crate::parallel::in_parallel;
+use crate::types::{ClusterId, Index};
+use std::collections::BTreeSet;
 
-/// All findings, sound and broken. Only a place that can't be read at all, or holds no archive, is an error.
+/// What was found.
+#[derive(Debug, Default)]
+pub struct Verified {
+    /// Sound and broken.
+    pub findings: Vec<Finding>,
+    /// What the storage did not give, and why: it may be either.
+    pub not_reached: Vec<(String, ArchiveError)>,
+}
+
+/// All findings, sound and broken; an error if anything was not reached.
 pub fn verify(objects: &dyn Objects) -> Result<Vec<Finding>> {
-    let found = clusters(objects)?;
-    if found.is_empty() {
-        let what = "no cluster was archived there";
-        return Err(ArchiveError::Refused(what.into()));
-    }
-    let mut findings = Vec::new();
-    for (cluster, manifest) in found {
-        let several = !manifest.bounds.is_empty();
-        for (number, stock) in stocks(objects, cluster, &manifest)?.iter().enumerate() {
-            let what = match several {
-                true => format!("{cluster}, shard {number}"),
-                false => cluster.to_string(),
-            };
-            files(objects, &what, stock, &mut findings)?;
-            findings.push(log(objects, &what, stock)?);
-        }
-    }
-    Ok(findings)
+    let Verified {
+        findings,
+        mut not_reached,
+    } = Verified::of(objects)?;
+    not_reached
+        .pop()
+        .map_or(Ok(findings), |(_, error)| Err(error))
 }
 
-fn files(
-    objects: &dyn Objects,
-    whose: &str,
-    stock: &Stock,
-    findings: &mut Vec<Finding>,
-) -> Result<()> {
-    let Stock {
-        shard, manifest, ..
-    } = stock;
-    let files = in_parallel(&manifest.files, AT_ONCE, |archived| {
-        let whole = archived
-            .parts
-            .iter()
-            .enumerate()
-            .try_for_each(|(at, part)| {
-                let name = shard.part(&archived.file.name, archived.term, at);
-                let bytes = objects.read(&name)?;
-                match crc32c::crc32c(&bytes) == part.crc {
-                    true => Ok(()),
-                    false => Err(ArchiveError::corrupt(&name, "the checksum differs")),
+impl Verified {
+    /// Only a place that can't be listed, or holds no archive, is an error.
+    pub fn of(objects: &dyn Objects) -> Result<Self> {
+        let mut verified = Self::default();
+        verified.clusters(objects, None)?;
+        for name in named::names(objects)? {
+            let read = NamedPoint::read(objects, &name).and_then(|point| {
+                verified.clusters(&point.archive(objects), Some(&name))?;
+                point.wanted(objects)
+            });
+            if let Err(error) = read {
+                verified.note(&name, 0, Err(error));
+            }
+        }
+        match verified.findings.is_empty() && verified.not_reached.is_empty() {
+            true => Err(ArchiveError::Refused(NONE.into())),
+            false => Ok(verified),
+        }
+    }
+
+    fn note(&mut self, what: &str, bytes: u64, state: Result<String>) {
+        let what = what.to_owned();
+        match state {
+            Err(error @ ArchiveError::Failed { .. }) => self.not_reached.push((what, error)),
+            state => self.findings.push(Finding {
+                what,
+                bytes,
+                state: state.map_err(|error| error.to_string()),
+            }),
+        }
+    }
+
+    fn broken(&mut self, what: &str, why: String) {
+        self.note(what, 0, Err(ArchiveError::Refused(why)));
+    }
+
+    /// `named`: the restore point whose objects these are.
+    fn clusters(&mut self, objects: &dyn Objects, named: Option<&str>) -> Result<()> {
+        let catalog = Catalog::read(objects)?;
+        let name = |cluster: ClusterId| named.map_or(cluster.to_string(), str::to_owned);
+        for (cluster, why) in catalog.not_reached {
+            self.note(
+                &name(cluster),
+                0,
+                Err(ArchiveError::failed("manifest", why)),
+            );
+        }
+        for unreadable in catalog.unreadable {
+            self.broken(&name(unreadable.cluster), unreadable.why);
+        }
+        for (cluster, manifest) in catalog.clusters {
+            for shard in 0..=manifest.bounds.len() as u32 {
+                let whose = match manifest.bounds.is_empty() {
+                    true => name(cluster),
+                    false => format!("{}, shard {shard}", name(cluster)),
+                };
+                let stock = || {
+                    let mut stock = Stock::read(objects, cluster, shard)?;
+                    stock.look_back(objects).map(|()| stock)
+                };
+                let read = self.files(objects, &whose, &stock);
+                if let Err(error) =
+                    read.and_then(|()| self.log(objects, &whose, &stock, named.is_some()))
+                {
+                    self.note(&whose, 0, Err(error));
                 }
-            });
-        Ok::<_, ArchiveError>(Finding {
-            what: format!("{whose}: {}", archived.file.describe()),
-            bytes: archived.file.bytes,
-            state: whole
-                .map(|()| format!("{} parts", archived.parts.len()))
-                .map_err(|error| error.to_string()),
-        })
-    })?;
-    findings.extend(files);
-    for (index, point) in manifest.files.iter().map(|one| (one.file.meta.index, one)) {
-        if manifest.checkpoints().chain_to(index).is_empty() {
-            findings.push(Finding {
-                what: format!("{whose}: restore point {index}"),
-                bytes: 0,
-                state: Err(format!("a base of {} is missing", point.file.describe())),
-            });
+            }
         }
+        Ok(())
     }
-    Ok(())
+
+    /// A cluster that runs removes objects meanwhile: what is wrong counts if a second `look` finds that it is still needed.
+    fn files(
+        &mut self,
+        objects: &dyn Objects,
+        whose: &str,
+        look: &dyn Fn() -> Result<Stock>,
+    ) -> Result<()> {
+        let Stock {
+            shard,
+            manifest,
+            damaged,
+            ..
+        } = look()?;
+        for why in damaged {
+            self.broken(&format!("{whose}: manifest"), why);
+        }
+        let read = in_parallel(&manifest.files, AT_ONCE, |file| {
+            let read = (0..file.parts.len())
+                .try_for_each(|part| file.read(objects, &shard, part).map(drop));
+            Ok::<_, ArchiveError>(read)
+        })?;
+        let needed = look()?.manifest.files;
+        let mut bases = BTreeSet::from([0]);
+        for (archived, read) in manifest.files.iter().zip(read) {
+            let file = &archived.file;
+            let state = read.and_then(|()| match bases.contains(&file.base) {
+                true => Ok(format!("{} parts", archived.parts.len())),
+                false => Err(ArchiveError::Refused(format!(
+                    "its base, {}, can't be restored",
+                    file.base
+                ))),
+            });
+            if matches!(state, Ok(_) | Err(ArchiveError::Failed { .. })) {
+                bases.insert(file.meta.index);
+            }
+            if state.is_ok() || needed.contains(archived) {
+                self.note(&format!("{whose}: {}", file.describe()), file.bytes, state);
+            }
+        }
+        Ok(())
+    }
+
+    /// A named restore point has the log after its last checkpoint only.
+    fn log(
+        &mut self,
+        objects: &dyn Objects,
+        whose: &str,
+        look: &dyn Fn() -> Result<Stock>,
+        is_named: bool,
+    ) -> Result<()> {
+        let (what, stock) = (format!("{whose}: log"), look()?);
+        let log = stock.log();
+        let read = in_parallel(&log, AT_ONCE, |object| match stock.fetch(objects, object) {
+            Err(error @ ArchiveError::Failed { .. }) => Err(error),
+            read => Ok(read.map(|(_, bytes)| bytes.len() as u64)),
+        })?;
+        let now = look()?;
+        let (needed, before, mut bytes) = (now.log(), self.findings.len(), 0);
+        for (object, read) in log.iter().zip(read) {
+            let (first, last) = (object.span.first, object.span.last);
+            match read {
+                Ok(length) => bytes += length,
+                Err(_) if needed.binary_search(object).is_err() => {}
+                Err(error) => self.note(&format!("{what} from {first} to {last}"), 0, Err(error)),
+            }
+        }
+        let mut state = format!("{} objects, up to entry {}", log.len(), stock.end());
+        let from = if is_named {
+            now.manifest.tip()
+        } else {
+            now.manifest.oldest()
+        };
+        let still = now.gaps_after(from);
+        for (first, last) in stock
+            .gaps_after(from)
+            .into_iter()
+            .filter(|gap| still.contains(gap))
+        {
+            match was_never_archived(&now, &needed, (first, last)) {
+                true => state += &format!("; {first} to {last} were archived in a checkpoint only"),
+                false => self.broken(&what, format!("the log from {first} to {last} is missing")),
+            }
+        }
+        if self.findings.len() == before {
+            self.note(&what, bytes, Ok(state));
+        }
+        Ok(())
+    }
 }
 
-/// The log that leads on from the newest checkpoint.
-fn log(objects: &dyn Objects, whose: &str, stock: &Stock) -> Result<Finding> {
-    let Stock {
-        shard,
-        manifest,
-        pieces,
-    } = stock;
-    let run = layout::run(manifest.tip(), pieces.clone());
-    let read = in_parallel(&run, AT_ONCE, |piece| {
-        let name = shard.piece(*piece);
-        let bytes = objects.read(&name)?;
-        Entries::decode(&name, &bytes).map(|_| bytes.len() as u64)
-    });
-    let end = run.last().map_or(manifest.tip(), |piece| piece.last);
-    let bytes = read.as_ref().map_or(0, |read| read.iter().sum());
-    Ok(Finding {
-        what: format!("{whose}: log"),
-        bytes,
-        state: read
-            .map(|read| format!("{} pieces, up to entry {end}", read.len()))
-            .map_err(|error| error.to_string()),
-    })
+/// Whether a leader left this gap, and a checkpoint has closed it.
+fn was_never_archived(stock: &Stock, log: &[LogObject], (first, last): (Index, Index)) -> bool {
+    let mut noted = stock.manifest.missing.clone();
+    noted.sort_unstable();
+    let unexplained = noted
+        .iter()
+        .fold(first, |next, (from, to)| match *from <= next {
+            true => next.max(to + 1),
+            false => next,
+        });
+    // A new leader goes on from a checkpoint that is ahead of the log. Earlier versions did not note that.
+    let next = log.iter().find(|object| object.span.first == last + 1);
+    let mut files = stock.manifest.files.iter();
+    unexplained > last
+        || files.any(|one| {
+            one.file.meta.index == last && next.is_some_and(|next| next.span.term > one.term)
+        })
 }

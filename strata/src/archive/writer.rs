@@ -4,14 +4,18 @@
 //! up the log: a [`Writer`] each.
 
 use super::entries::Entries;
+use super::joined::Joining;
 use super::layout::{self, LogPiece, Shard};
-use super::manifest::Archived;
+use super::manifest::{Archived, Manifests};
+use super::objects::Listed;
+use super::running::{self, Servers};
 use super::upload::{Upload, patiently};
 use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result, restore, retention};
 use crate::checkpoint::chain::{self, Mode};
 use crate::checkpoint::{Captured, FileRef, Keep, Pace, file};
 use crate::machine::Capture;
 use crate::types::{ClusterId, Entry, Index, Lineage, ServerId, SnapshotMeta, Term};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,6 +119,8 @@ pub struct Writer {
     /// How the keys are divided.
     bounds: Vec<String>,
     keep: Keep,
+    joining: Joining,
+    servers: Servers,
     pace: Option<Pace>,
     patience: Duration,
     /// The newest manifest, in the term of this leader.
@@ -136,6 +142,8 @@ impl Writer {
             shard,
             bounds: Vec::new(),
             keep,
+            joining: Joining::default(),
+            servers: Servers::new(),
             pace,
             patience,
             known: None,
@@ -146,6 +154,17 @@ impl Writer {
     /// The same for one of several shards, which begin at these keys.
     pub fn with_bounds(mut self, bounds: &[String]) -> Self {
         self.bounds = bounds.to_vec();
+        self
+    }
+
+    /// The same, and it notes in the archive where these servers are.
+    pub fn with_servers(mut self, servers: &Servers) -> Self {
+        self.servers = servers.clone();
+        self
+    }
+
+    pub fn with_joining(mut self, joining: Joining) -> Self {
+        self.joining = joining;
         self
     }
 
@@ -174,26 +193,80 @@ impl Writer {
     fn open(&mut self, claim: &Claim, shard: &Shard) -> Result<ArchiveOutcome> {
         self.known = None;
         let objects = self.objects.as_ref();
-        let newest = Manifest::newest(objects, shard)?;
-        let manifest =
-            newest.unwrap_or_else(|| Manifest::first(claim.lineage, claim.server, claim.term));
+        let Manifests {
+            sound,
+            damaged,
+            last,
+        } = Manifests::read(objects, shard)?;
+        let mut manifest = match (sound, damaged.first()) {
+            (Some(manifest), _) => Manifest {
+                number: last,
+                ..manifest
+            },
+            (None, Some(why)) => return Err(ArchiveError::Refused(why.clone())),
+            (None, None) => self.first_manifest(claim)?,
+        };
+        for why in damaged {
+            tracing::error!("the archive goes on from an earlier manifest: {why}");
+        }
         if let Some(why) = supersedes(&manifest, claim) {
             return Ok(ArchiveOutcome::Superseded(why));
         }
+        if self.shard == FIRST_SHARD && !self.servers.is_empty() {
+            running::note(objects, claim.cluster, &self.servers)?;
+        }
+        self.list_parts(shard, &mut manifest)?;
         let mut position = Position::default();
         if let Some(newest) = manifest.files.last() {
             let meta = &newest.file.meta;
             position.tip = meta.index;
             position.end = (meta.index, meta.term);
-            if let Some(piece) = layout::run(meta.index, pieces(objects, shard)?).last() {
-                let name = shard.piece(*piece);
-                let read = Entries::decode(&name, &objects.read(&name)?)?;
-                let last = read.entries.last();
-                position.end = last.map_or(position.end, |entry| (entry.index, entry.term));
+            let pieces = pieces(objects, shard)?;
+            let logged = pieces
+                .iter()
+                .map(|piece| piece.last)
+                .fold(manifest.oldest(), u64::max);
+            if logged < meta.index {
+                // The checkpoint was ahead of the log, which goes on after it.
+                manifest.missing.push((logged + 1, meta.index));
+            }
+            // A damaged end is archived again.
+            for piece in layout::run(meta.index, pieces).into_iter().rev() {
+                let name = shard.piece(piece);
+                let read = Entries::decode(&name, &objects.read(&name)?);
+                if let Some(last) = read.ok().and_then(|mut read| read.entries.pop()) {
+                    position.end = (last.index, last.term);
+                    break;
+                }
             }
         }
         self.known = Some((claim.term, manifest));
         Ok(ArchiveOutcome::Opened(position))
+    }
+
+    /// A restored cluster is newer than the one that it came from, whatever its clocks say.
+    fn first_manifest(&self, claim: &Claim) -> Result<Manifest> {
+        let mut first = Manifest::first(claim.lineage, claim.server, claim.term);
+        if self.shard == FIRST_SHARD
+            && claim.lineage.is_restored()
+            && let Some((_, newest)) = restore::clusters(self.objects.as_ref())?.pop()
+        {
+            first.time_ms = newest.time_ms;
+        }
+        Ok(first)
+    }
+
+    /// The parts of checkpoints that are there. The manifest forgets files that lack one: nothing must be based on them.
+    fn list_parts(&self, shard: &Shard, manifest: &mut Manifest) -> Result<Vec<Listed>> {
+        let folder = shard.checkpoints();
+        let parts = self.objects.list(&folder)?;
+        let there: BTreeSet<&str> = parts.iter().map(|part| &*part.name).collect();
+        let before = manifest.files.len();
+        manifest.forget(shard, |name| !there.contains(&name[folder.len() + 1..]));
+        if let lost @ 1.. = before - manifest.files.len() {
+            tracing::warn!("{lost} restore points of the archive lack a part, and are given up");
+        }
+        Ok(parts)
     }
 
     fn log(
@@ -248,9 +321,10 @@ impl Writer {
             return Ok(stopped);
         }
         // Known again when all has gone well: else it is looked up anew.
-        let Some((_, before)) = self.known.take() else {
+        let Some((_, mut before)) = self.known.take() else {
             return Err(ArchiveError::Refused("the archive was not opened".into()));
         };
+        let parts = self.list_parts(shard, &mut before)?;
         let index = meta.index;
         if index <= before.tip() {
             // An earlier leader had come as far.
@@ -267,7 +341,8 @@ impl Writer {
         let bytes = archived.file.bytes;
         let mut next = before;
         next.number += 1;
-        (next.server, next.term, next.time_ms) = (claim.server, claim.term, time_ms);
+        (next.server, next.term) = (claim.server, claim.term);
+        next.time_ms = time_ms.max(next.time_ms + 1);
         next.missing.extend(missing);
         next.bounds.clone_from(&self.bounds);
         next.files.push(archived);
@@ -275,7 +350,9 @@ impl Writer {
         if let Some(why) = self.commit(claim, shard, &next)? {
             return Ok(ArchiveOutcome::Superseded(why));
         }
-        if let Err(error) = retention::sweep(self.objects.as_ref(), shard, &next) {
+        if let Err(error) =
+            retention::sweep(self.objects.as_ref(), shard, &next, &parts, self.joining)
+        {
             // Whatever is left goes next time.
             tracing::warn!(%error, "the archive holds more than it needs");
         }
@@ -294,15 +371,13 @@ impl Writer {
         less.retain(self.keep);
         if !self.bounds.is_empty() && self.whole < less.oldest() {
             let objects = self.objects.as_ref();
-            let first = Manifest::newest(objects, &Shard::of(claim.cluster, FIRST_SHARD))?;
-            let stocks = first.map(|first| restore::stocks(objects, claim.cluster, &first));
-            self.whole = match stocks {
-                Some(Ok(stocks)) => restore::newest_snapshot(&stocks, u64::MAX)
+            self.whole = match restore::stocks(objects, claim.cluster, next) {
+                Ok(stocks) => restore::newest_snapshot(&stocks, u64::MAX)
                     .and_then(|(_, cuts)| cuts.get(self.shard as usize).copied())
                     .unwrap_or_default(),
                 // One of them was not archived yet.
-                None | Some(Err(ArchiveError::Refused(_))) => 0,
-                Some(Err(error)) => return Err(error),
+                Err(ArchiveError::Refused(_)) => 0,
+                Err(error) => return Err(error),
             };
             if self.whole < less.oldest() {
                 return Ok(());
@@ -377,7 +452,7 @@ impl Writer {
 
 /// Why whoever has this claim must not go on from this manifest.
 fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
-    if manifest.lineage != claim.lineage {
+    if !manifest.lineage.fits(claim.lineage) {
         return Some(format!(
             "the archive holds another history of this cluster, of lineage {}",
             manifest.lineage

@@ -3,7 +3,7 @@
 use super::chain::{self, Plan};
 use super::spool::Spool;
 use super::staging::{self, Staging};
-use super::{CheckpointError, Checkpoints, FileRef, Loaded, Result, Root, lazy};
+use super::{CheckpointError, Checkpoints, FileRef, Lineage, Loaded, Result, Root, lazy};
 use crate::machine::{Capture, Machine};
 use crate::pages::{Broken, Chosen, Pages};
 use crate::raft::ImagePiece;
@@ -37,12 +37,24 @@ impl Checkpoints {
         live: Option<Capture>,
         time_ms: u64,
     ) -> Result<Machine> {
+        self.install_as(self.manifest.lineage, meta, root, live, time_ms)
+    }
+
+    /// The same, and the folder is of this lineage from the same moment on.
+    pub fn install_as(
+        &mut self,
+        lineage: Lineage,
+        meta: &SnapshotMeta,
+        root: Root,
+        live: Option<Capture>,
+        time_ms: u64,
+    ) -> Result<Machine> {
         let staging = self
             .staging
             .take()
             .ok_or_else(|| staging::corrupt(format!("none of index {} is staged", meta.index)))?;
         let base = staging.base;
-        let is_whole = live.is_none();
+        let is_whole = live.is_none() || lineage != self.manifest.lineage;
         let live = match live {
             Some(live) => Some(live.pages),
             None if base > 0 => {
@@ -67,9 +79,9 @@ impl Checkpoints {
             };
             let file = FileRef::planned(plan, meta.clone(), root, time_ms);
             let changed = Chosen::Since(&pages, plan.base);
-            let file = self.put(file, Some(pages.size()), changed, None)?;
+            let file = self.put(file, lineage, Some(pages.size()), changed, None)?;
             must_be_sound(pages.broken())?;
-            self.commit(file, 1)?;
+            self.commit(file, lineage, 1)?;
             if let Some(memory) = self.memory {
                 return self.reopen(memory);
             }

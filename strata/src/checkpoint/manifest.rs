@@ -13,6 +13,7 @@ use crate::pages::Size;
 use crate::store::owner;
 use crate::types::{Index, SnapshotMeta};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::io;
 
 pub const NAME: &str = "MANIFEST";
@@ -172,7 +173,7 @@ impl Manifest {
                 }
             }
         }
-        let needed: Vec<Index> = points
+        let needed: BTreeSet<Index> = points
             .iter()
             .flat_map(|point| {
                 if planted(Bug::ReachableBaseRemoved) {

@@ -30,6 +30,7 @@ mod staging;
 mod tests;
 
 pub use blocks::{Block, Blocks};
+pub(crate) use manifest::NAME as MANIFEST;
 pub use manifest::{FileRef, Keep, Manifest, leftover};
 pub use pace::{LastWrite, Pace};
 pub use restore::Loaded;
@@ -295,7 +296,14 @@ impl Checkpoints {
         self.staging = None;
         let file = FileRef::planned(plan, meta.clone(), captured.root, time_ms);
         let name = file.name.clone();
-        let written = self.put(file, captured.size(), captured.pages(plan.base), pace);
+        let lineage = self.manifest.lineage;
+        let written = self.put(
+            file,
+            lineage,
+            captured.size(),
+            captured.pages(plan.base),
+            pace,
+        );
         if let Some(what) = captured.broken() {
             return Err(CheckpointError::Refused {
                 file: name,
@@ -303,7 +311,7 @@ impl Checkpoints {
             });
         }
         let file = written?;
-        self.commit(file.clone(), 0)?;
+        self.commit(file.clone(), lineage, 0)?;
         Ok(Some(file))
     }
 
@@ -311,6 +319,7 @@ impl Checkpoints {
     fn put(
         &self,
         mut file: FileRef,
+        lineage: Lineage,
         size: Option<Size>,
         pages: Chosen<'_>,
         pace: Option<&Pace>,
@@ -324,7 +333,7 @@ impl Checkpoints {
             return Err(CheckpointError::Refused { file, what });
         }
         let disk = self.disk.as_ref();
-        let header = file.header(self.manifest.lineage);
+        let header = file.header(lineage);
         let written = file::write(disk, &file.name, &header, pages, pace)?;
         (file.bytes, file.pages) = (written.bytes, written.pages);
         file.proved = size.filter(|_| self.proves);
@@ -336,8 +345,12 @@ impl Checkpoints {
     }
 
     /// Lets the manifest name a file that is durable.
-    fn commit(&mut self, file: FileRef, installed: u64) -> Result<()> {
+    fn commit(&mut self, file: FileRef, lineage: Lineage, installed: u64) -> Result<()> {
         let mut manifest = self.manifest.clone();
+        if manifest.lineage != lineage {
+            manifest.lineage = lineage;
+            manifest.files.clear();
+        }
         manifest.files.push(file);
         manifest.installed_total += installed;
         manifest.retain(self.policy.keep);

@@ -10,6 +10,8 @@ use clap::Subcommand;
 /// Bad usage, as in `shakedown`.
 pub const USAGE: u8 = 254;
 const FAILED: u8 = 1;
+/// Of `archive verify`: nothing is known to be broken, and not all was read.
+const NOT_REACHED: u8 = 2;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -21,7 +23,7 @@ pub enum Command {
     Verify(offline::DataFolder),
     /// Make a data folder with the state of a past index or time, from another folder or from an archive
     Restore(offline::Restore),
-    /// Look into an archive
+    /// Look into an archive, and keep restore points under a name
     #[command(subcommand)]
     Archive(archive::Archive),
 }

@@ -1,8 +1,10 @@
 //! `strata inspect`, `verify` and `restore`: the data folders of stopped servers.
 
 use super::threads;
-use crate::archive;
-use crate::archive::restore::{Wanted, Which};
+use crate::archive::named::NamedPoint;
+use crate::archive::restore::{RestoredCluster, Wanted, Which, accepting_loss, restore_folder};
+use crate::archive::running::Running;
+use crate::archive::{self, ArchiveError, Objects};
 use crate::disk::RealDisk;
 use crate::offline::{self, Finding, Point, Restored};
 use crate::types::{ClusterId, ServerId};
@@ -10,6 +12,8 @@ use clap::Args;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, UNIX_EPOCH};
+
+const JOIN: &str = "To become one of its servers, start on an empty folder with --join";
 
 #[derive(Debug, Args)]
 pub struct DataFolder {
@@ -26,12 +30,14 @@ pub struct Restore {
     /// An archive, as `strata serve --archive` names it, when there is no server's folder any more
     #[arg(long, value_name = "URL", conflicts_with = "data")]
     from: Option<String>,
-    /// An index, `latest`, or a time in milliseconds since 1970 as `@1700000000000`
-    #[arg(long, value_parser = point, default_value = "latest")]
-    to: Point,
-    /// A time, as `2026-12-31T03:00:00Z`
-    #[arg(long, value_parser = time, conflicts_with = "to")]
-    at: Option<Point>,
+    #[command(flatten)]
+    when: When,
+    /// A restore point that `strata archive keep` has named
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["data", "to", "at", "cluster"])]
+    point: Option<String>,
+    /// Where a part of the archive is missing, say so and restore the newest state before it
+    #[arg(long, conflicts_with = "data")]
+    accept_loss: bool,
     /// Of an archive of several clusters: the name of one, or `newest`, the one that was archived last
     #[arg(long, value_parser = which, requires = "from")]
     cluster: Option<Which>,
@@ -43,14 +49,36 @@ pub struct Restore {
     out: PathBuf,
 }
 
-fn time(text: &str) -> Result<Point, String> {
+#[derive(Debug, Args)]
+pub struct When {
+    /// An index, `latest`, or a time in milliseconds since 1970 as `@1700000000000`
+    #[arg(long, value_parser = point, default_value = "latest")]
+    to: Point,
+    /// A time in UTC, as `2026-12-31T03:00:00Z`
+    #[arg(long, value_parser = time, conflicts_with = "to")]
+    at: Option<(Point, String)>,
+}
+
+impl When {
+    pub(super) fn point(&self) -> Point {
+        let Some((point, text)) = &self.at else {
+            return self.to;
+        };
+        if !text.ends_with('Z') {
+            eprintln!("note: {text} is taken as UTC");
+        }
+        *point
+    }
+}
+
+fn time(text: &str) -> Result<(Point, String), String> {
     let expected = |_| format!("{text:?}: expected a time in UTC, as 2026-12-31T03:00:00Z");
     let time = humantime::parse_rfc3339_weak(text).map_err(expected)?;
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    Ok(Point::Time(since.as_millis() as u64))
+    Ok((Point::Time(since.as_millis() as u64), text.to_owned()))
 }
 
-fn which(text: &str) -> Result<Which, String> {
+pub(super) fn which(text: &str) -> Result<Which, String> {
     match text {
         "newest" => Ok(Which::Newest),
         name => u64::from_str_radix(name, 16)
@@ -107,7 +135,7 @@ pub(super) fn tell(findings: &[Finding]) -> Result<(), String> {
 }
 
 pub(super) fn restore(order: &Restore) -> Result<(), String> {
-    let point = order.at.unwrap_or(order.to);
+    let point = order.when.point();
     let Some(data) = &order.data else {
         return restore_archive(order, point);
     };
@@ -136,6 +164,49 @@ fn tell_restored(restored: &Restored) {
     );
 }
 
+fn fetch(
+    objects: &dyn Objects,
+    order: &Restore,
+    wanted: Wanted,
+) -> Result<RestoredCluster, ArchiveError> {
+    let from = |objects: &dyn Objects, wanted: &Wanted| {
+        let restore = |wanted: &Wanted| restore_folder(objects, wanted, &order.out);
+        match order.accept_loss {
+            true => accepting_loss(wanted, |what| eprintln!("lost: {what}"), restore),
+            false => restore(wanted),
+        }
+    };
+    let running = Running::find(objects)?;
+    if let Some(running) = running
+        .as_ref()
+        .filter(|running| running.has_predecessor && wanted.cluster == Which::Newest)
+    {
+        return Err(ArchiveError::Refused(format!(
+            "{running}, and would refuse a folder that is restored from it. {JOIN}; for a copy of it, name it: --cluster {}",
+            running.cluster
+        )));
+    }
+    let restored = match &order.point {
+        None => from(objects, &wanted)?,
+        Some(name) => {
+            let point = NamedPoint::read(objects, name)?;
+            from(
+                &point.archive(objects),
+                &Wanted {
+                    voters: wanted.voters,
+                    ..point.wanted(objects)?
+                },
+            )?
+        }
+    };
+    if let Some(running) = running.filter(|running| running.lineage != restored.lineage) {
+        eprintln!(
+            "note: {running}, and will refuse this folder, which is of another lineage. {JOIN}"
+        );
+    }
+    Ok(restored)
+}
+
 fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
     let voters: BTreeSet<ServerId> = order.servers.iter().copied().map(ServerId).collect();
     if voters.contains(&ServerId(0)) {
@@ -149,8 +220,23 @@ fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
     let url = order.from.as_deref().unwrap_or_default();
     let began = Instant::now();
     let objects = archive::place::open(url, false).map_err(|error| error.to_string())?;
-    let restored = archive::restore::restore_folder(objects.as_ref(), &wanted, &order.out)
-        .map_err(|error| format!("{url}: {error}"))?;
+    let restored =
+        fetch(objects.as_ref(), order, wanted).map_err(|error| format!("{url}: {error}"))?;
+    for what in &restored.left_out {
+        eprintln!("left out: {what}");
+    }
+    let same = match (&order.point, restored.snapshot) {
+        (Some(name), _) => format!("--point {name}"),
+        (None, 0) => format!("--cluster {} --to {}", restored.cluster, restored.index),
+        (None, snapshot) => format!("--cluster {} --to @{snapshot}", restored.cluster),
+    };
+    let same = match &order.servers[..] {
+        [] => same,
+        ids => format!(
+            "{same} --servers {}",
+            ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",")
+        ),
+    };
     let members = restored.members.voters.iter();
     let members: Vec<String> = members.map(ServerId::to_string).collect();
     if restored.snapshot > 0 {
@@ -158,20 +244,19 @@ fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
         let time = UNIX_EPOCH + Duration::from_millis(restored.snapshot);
         println!(
             "restored the snapshot of {} of {} shards, of cluster {}\n{} bytes in {:.1} s\nit is for the servers {}: start each on a \
-             folder that was restored with --to @{} too, or on a copy",
+             folder that was restored with {same} too, or on a copy",
             humantime::format_rfc3339_millis(time),
             shards.clone().count(),
             restored.cluster,
             shards.map(|shard| shard.bytes).sum::<u64>(),
             began.elapsed().as_secs_f64(),
-            members.join(", "),
-            restored.snapshot
+            members.join(", ")
         );
         return Ok(());
     }
     println!(
         "restored index {} of term {}, of cluster {}\nfrom the checkpoint of {} and {} entries of the log; {} bytes in {:.1} s, \
-         lineage {}\nit is for the servers {}: start each on a folder that was restored with --to {} too, or on a copy",
+         lineage {}\nit is for the servers {}: start each on a folder that was restored with {same} too, or on a copy",
         restored.index,
         restored.term,
         restored.cluster,
@@ -180,8 +265,7 @@ fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
         restored.bytes,
         began.elapsed().as_secs_f64(),
         restored.lineage,
-        members.join(", "),
-        restored.index
+        members.join(", ")
     );
     Ok(())
 }

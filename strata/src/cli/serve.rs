@@ -94,8 +94,8 @@ pub struct Serve {
     /// What becomes of log segments that are not needed any more: `archive` keeps them for `strata restore`
     #[arg(long, action = Set, value_parser = one_of([("remove", false), ("archive", true)]), default_value = "remove")]
     log_archive: bool,
-    /// Archive everything that a lost cluster needs: to a folder, `s3://BUCKET/FOLDER` or `webhdfs://HOST:PORT/FOLDER`.
-    /// The same on all servers; credentials come from the environment. Not the log's segments of `--log-archive`
+    /// Archive everything that a lost cluster needs: to a folder, `s3://BUCKET/FOLDER` or `webhdfs://HOST:PORT/FOLDER`
+    /// (several name nodes with commas). The same on all servers; credentials come from the environment. Not the log's segments of `--log-archive`
     #[arg(long = "archive", value_name = "URL")]
     archive_url: Option<String>,
     /// How often the log is archived: what a loss of all servers may take

@@ -108,6 +108,7 @@ pub fn restore(
 
 pub(crate) fn must_be_free(into: &dyn Disk) -> Result<(), OfflineError> {
     let found = match Manifest::find(into) {
+        Ok(None) if store::unfinished::is_marked(into) => None,
         Ok(None) => leftover(into)?,
         // A broken one is there too.
         _ => Some("MANIFEST".into()),
@@ -264,18 +265,20 @@ fn wanted_index(
         Point::Latest => whole(known),
         Point::Index(index) => Ok(index),
         Point::Time(time_ms) => {
-            let logged = replayed
-                .entries
+            // A time that goes back counts as the latest before it: nothing is early that follows something late.
+            let times = replayed.times.iter();
+            let early = times.take_while(|time| **time <= time_ms).count();
+            let (early, late) = replayed.entries.split_at(early);
+            let logged = early
                 .iter()
-                .zip(&replayed.times)
-                .filter(|(entry, time)| **time <= time_ms && entry.index <= known)
-                .map(|(entry, _)| entry.index)
-                .next_back();
+                .map(|entry| entry.index)
+                .rfind(|index| *index <= known);
+            let late = late.first().map_or(Index::MAX, |entry| entry.index);
             let checkpoint = manifest
                 .files
                 .iter()
-                .rev()
-                .find(|file| file.time_ms <= time_ms)
+                .take_while(|file| file.time_ms <= time_ms && file.meta.index < late)
+                .last()
                 .map(|file| file.meta.index);
             let found = logged.max(checkpoint).ok_or_else(|| {
                 OfflineError::NotPossible(format!(
@@ -306,7 +309,8 @@ pub(crate) fn next_lineage(lineage: Lineage, index: Index, term: Term) -> Lineag
             hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
     }
-    Lineage(hash | 1)
+    // Even, and not 0: see `Lineage::fits`.
+    Lineage(hash << 2 | 2)
 }
 
 /// Makes a folder that holds this state, as the beginning of a new history: for states that are too large to be written by

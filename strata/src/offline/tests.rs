@@ -29,6 +29,10 @@ fn machine(index: Index) -> Machine {
 /// A folder with checkpoints every 50 entries up to 300, three of which are kept, and a log up to 330 of which 320 are
 /// committed; entry n was written at second n.
 fn folder(archive: bool) -> SimDisk {
+    folder_by(archive, |at| at * 1_000)
+}
+
+fn folder_by(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
     let disk = SimDisk::new();
     let shared = Arc::new(disk.clone());
     let segments = Segments {
@@ -59,7 +63,7 @@ fn folder(archive: bool) -> SimDisk {
             vote: None,
             commit: at.min(320),
         };
-        log.append(None, &[entry], Some(hard_state), at * 1_000)
+        log.append(None, &[entry], Some(hard_state), clock(at))
             .unwrap();
         if at > 300 {
             continue;
@@ -77,7 +81,7 @@ fn folder(archive: bool) -> SimDisk {
                 ..SnapshotMeta::default()
             };
             checkpoints
-                .write(&meta, &captured, next, at * 1_000)
+                .write(&meta, &captured, next, clock(at))
                 .unwrap();
             log.remove_before(at - 10, checkpoints.manifest().oldest())
                 .unwrap();
@@ -114,6 +118,12 @@ fn any_index_since_the_oldest_restore_point_comes_back_if_the_log_is_archived() 
     assert_eq!(restored(&disk, Point::Latest).unwrap(), machine(320));
     let time = Point::Time(277_500);
     assert_eq!(restored(&disk, time).unwrap(), machine(277));
+}
+
+#[test]
+fn what_follows_a_later_time_is_late_whatever_the_clock_said() {
+    let disk = folder_by(true, |at| (if at > 280 { at - 120 } else { at }) * 1_000);
+    assert_eq!(restored(&disk, Point::Time(277_500)).unwrap(), machine(277));
 }
 
 #[test]

@@ -112,6 +112,9 @@ pub enum TransferResult {
 }
 
 impl Message {
+    /// Without effect: an answer to a question that nobody asks, as ids of reads begin later.
+    pub(crate) const NOTHING: Self = Message::ReadIndexReply { id: 0, index: 0 };
+
     /// The term that the message is sent in; none for messages outside the term rule.
     pub fn term(&self) -> Option<Term> {
         match self {

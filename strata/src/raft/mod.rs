@@ -419,7 +419,7 @@ impl Raft {
                 delta,
                 ..
             } => {
-                self.receive_offer(from, transfer, meta, delta && lineage == self.lineage);
+                self.receive_offer(from, transfer, meta, lineage, delta);
                 Ok(())
             }
             Message::Chunk {

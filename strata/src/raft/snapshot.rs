@@ -12,7 +12,7 @@
 use super::lost::NOT_OFFERED;
 use super::{Flow, Impossible, Message, Progress, Raft, Role, TransferResult};
 use crate::bugs::{Bug, planted};
-use crate::types::{Index, Root, ServerId, SnapshotMeta};
+use crate::types::{Index, Lineage, Root, ServerId, SnapshotMeta};
 use std::collections::VecDeque;
 
 /// Heartbeats without progress after which the offer is made again.
@@ -127,6 +127,8 @@ pub struct Receiving {
     /// From whom, its number, of what, since when.
     current: Option<(ServerId, u64, SnapshotMeta, Index)>,
     base: Index,
+    /// Of the leader that offered it.
+    lineage: Lineage,
     /// What is there: up to each key, in order, the state at that index.
     have: Vec<(Vec<u8>, Index)>,
     /// Up to where pieces of the current transfer came in order.
@@ -472,6 +474,7 @@ impl Raft {
         from: ServerId,
         transfer: u64,
         meta: SnapshotMeta,
+        lineage: Lineage,
         delta: bool,
     ) {
         if !self.needs_image(meta.index) {
@@ -490,13 +493,15 @@ impl Raft {
             Some(lost) => lost.has(index),
             None => Some(Vec::new()),
         };
-        let has = has.filter(|_| delta && !receiving.distrusts);
+        let has = has.filter(|_| delta && lineage == self.lineage && !receiving.distrusts);
         let base = has.as_ref().map_or(0, |_| index);
-        if receiving.base != base || receiving.have.iter().any(|(_, at)| *at > meta.index) {
+        let is_other = receiving.base != base || receiving.lineage != lineage;
+        if is_other || receiving.have.iter().any(|(_, at)| *at > meta.index) {
             // Based otherwise, or newer than what this leader has: it can't be built upon.
             receiving.have.clear();
         }
         receiving.base = base;
+        receiving.lineage = lineage;
         if receiving.have.is_empty() {
             receiving.have = has.unwrap_or_default();
         }
@@ -579,6 +584,15 @@ impl Raft {
         self.receiving.installing.as_ref()
     }
 
+    /// The lineage that this server has once the image is installed.
+    pub fn lineage_of_image(&self) -> Lineage {
+        let offered = self.receiving.lineage;
+        match offered.is_restored() && !planted(Bug::LineageNotTakenOver) {
+            true => offered,
+            false => self.lineage,
+        }
+    }
+
     /// The leader goes on with the log: no image is needed.
     pub(super) fn stop_receiving(&mut self) {
         let is_needless = self.receiving.installing.is_none() && self.lost.is_none();
@@ -589,6 +603,7 @@ impl Raft {
 
     /// The image is this server's durable state now.
     pub fn installed(&mut self, meta: SnapshotMeta) {
+        self.lineage = self.lineage_of_image();
         let transfer = self
             .receiving
             .current

@@ -186,7 +186,8 @@ impl Archiving {
             self.log.failures = 0;
         }
         self.count_reached();
-        if self.log.failures + self.checkpoints.failures == 0 {
+        if self.log.failures + self.checkpoints.failures == 0 && self.stage != Some(Stage::Stopped)
+        {
             self.status.error = None;
         }
     }

@@ -343,7 +343,13 @@ impl Replica {
             self.images.installing = true;
             let is_sound = self.lost.is_none();
             let live = is_sound.then(|| Box::new(self.machine.capture()));
-            self.effects.push(Effect::Install { meta, root, live });
+            let lineage = self.raft.lineage_of_image();
+            self.effects.push(Effect::Install {
+                meta,
+                root,
+                live,
+                lineage,
+            });
         }
     }
 

@@ -1,6 +1,7 @@
 //! What a replica takes, and what it wants done: it touches no disk, network or clock itself.
 
 use super::Admin;
+use super::Standing;
 use crate::api::{Answer, ApiError, Request};
 use crate::archive;
 use crate::checkpoint::chain::Plan;
@@ -8,7 +9,7 @@ use crate::checkpoint::{Captured, FileRef};
 use crate::machine::{Capture, Machine, Message as ShardMessage};
 use crate::pages::PageSource;
 use crate::raft::{Batch, ChunkData, ChunkRequest, ImagePiece, Message};
-use crate::types::{ClusterId, Index, Root, ServerId, ShardId, SnapshotMeta};
+use crate::types::{ClusterId, Index, Lineage, Root, ServerId, ShardId, SnapshotMeta};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -118,6 +119,12 @@ pub enum Input {
     },
     /// Answers [`Effect::Archive`].
     Archived(archive::ArchiveReport),
+    /// A message with what its sender says of itself. Earlier versions say nothing: [`Input::Message`].
+    Introduced {
+        from: ServerId,
+        standing: Standing,
+        message: Message,
+    },
 }
 
 #[derive(Debug)]
@@ -180,6 +187,13 @@ pub enum Effect {
         meta: SnapshotMeta,
         root: Root,
         live: Option<Box<Capture>>,
+        /// That of the folder from then on.
+        lineage: Lineage,
     },
     Archive(Box<archive::Order>),
+    /// The messages of this server are not taken: it is of another lineage. Said once.
+    Refused {
+        server: ServerId,
+        standing: Standing,
+    },
 }

@@ -20,6 +20,7 @@ mod memory;
 mod requests;
 mod snapshots;
 mod spread;
+mod standing;
 mod status;
 #[cfg(test)]
 mod succession_tests;
@@ -31,6 +32,7 @@ pub use config::{Ack, CaptureBy, Config, Reads, Retention, Trigger};
 pub use effects::{Effect, Input, Ticket};
 pub use members::{Admin, MAX_ADMIN_TIMEOUT_MS};
 pub use requests::{HOLDS_LESS, MAX_TIMEOUT_MS};
+pub use standing::Standing;
 
 use crate::checkpoint::FileRef;
 use crate::machine::{Command, Machine};
@@ -52,6 +54,7 @@ pub struct Replica {
     members: members::Members,
     archiving: archiving::Archiving,
     join: status::Join,
+    heard: standing::Heard,
     spread: spread::Spread,
     channels: channels::Channels,
     /// `None`: the state is sound.
@@ -116,6 +119,7 @@ impl Replica {
             members: members::Members::default(),
             archiving: archiving::Archiving::default(),
             join: status::Join::default(),
+            heard: standing::Heard::default(),
             spread: spread::Spread::default(),
             channels: channels::Channels::default(),
             lost: None,
@@ -169,10 +173,12 @@ impl Replica {
                     self.pass_snapshot()?;
                 }
             }
-            Input::Message { from, message } => {
-                self.join.observe(&message);
-                self.raft.receive(from, message)?;
-            }
+            Input::Message { from, message } => self.take_message(from, message)?,
+            Input::Introduced {
+                from,
+                standing,
+                message,
+            } => self.take_introduced(from, standing, message)?,
             Input::Request { ticket, request } => self.take_request(ticket, request)?,
             Input::Admin {
                 ticket,

@@ -8,7 +8,7 @@ use super::{Ack, Effect, Reads, Replica, Ticket};
 use crate::api::limits::MAX_ANSWER;
 use crate::api::{Answer, ApiError, KvOp, Request};
 use crate::machine::{Applied, Command, Origin, Refusal};
-use crate::raft::{Impossible, Proposed, Role};
+use crate::raft::{Impossible, Proposed};
 use crate::types::{Index, ServerId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -119,9 +119,7 @@ impl Replica {
                     self.refuse(ticket);
                 }
             }
-            _ if self.raft.role() == Role::Leader
-                && self.images.backlog() > self.config.backlog_bytes =>
-            {
+            _ if self.leader_is_overloaded() => {
                 let message = "checkpoints do not keep up with the writes";
                 self.fail(ticket, "overloaded", true, message);
             }

@@ -72,9 +72,14 @@ impl Three {
             };
             for effect in carry_out(replica, input) {
                 match effect {
-                    Effect::Send { to: peer, message } => {
-                        inputs.push_back((peer, Input::Message { from: to, message }))
-                    }
+                    Effect::Send { to: peer, message } => inputs.push_back((
+                        peer,
+                        Input::Introduced {
+                            from: to,
+                            standing: replica.standing(),
+                            message,
+                        },
+                    )),
                     Effect::Answer { ticket, result } => {
                         self.answers.insert(ticket, result);
                     }
@@ -214,4 +219,33 @@ fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
         assert!(ticks <= 3, "{ticks}");
         assert_eq!(three.leader(), Some(stays));
     }
+}
+
+#[test]
+fn a_full_log_takes_no_writes_whoever_hands_them_on() {
+    let mut three = Three::start(false);
+    let leader = three.leader().unwrap();
+    let follower = ServerId(leader.0 % 3 + 1);
+    // No checkpoint is ever finished here.
+    let refused = (1..10_000).find_map(|ticket| {
+        three.put(follower, ticket);
+        three.tick();
+        three.answers.remove(&ticket)?.err()
+    });
+    let refused = refused.expect("there is a limit");
+    assert_eq!((&*refused.code, refused.definite), ("overloaded", true));
+    assert!(three.running[&leader].images.backlog() < config().backlog_bytes + 200);
+
+    // Nor from a follower that has not heard of it.
+    let raft = three.running[&leader].raft();
+    let last = raft.last_index();
+    let data = raft.entries(last, last, 0).remove(0).data;
+    three.step(
+        leader,
+        Input::Message {
+            from: follower,
+            message: raft::Message::Propose { data },
+        },
+    );
+    assert_eq!(three.running[&leader].raft().last_index(), last);
 }

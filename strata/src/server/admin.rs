@@ -1,12 +1,15 @@
-//! What operators ask over HTTP: `POST /admin/members`, `POST /admin/transfer` and `POST /admin/snapshot` of [`crate::api`].
+//! What operators ask over HTTP: `POST /admin/members`, `/admin/transfer`, `/admin/snapshot` and `/admin/durable` of [`crate::api`].
 
 use super::core::Job;
 use super::http::{Body, Door, bad_request};
 use super::snapshots;
-use crate::api::{Answer, ApiError, MemberChange, MembersRequest, SnapshotTaken, TransferRequest};
+use crate::api::{
+    Answer, ApiError, Durable, MemberChange, MembersRequest, SnapshotTaken, TransferRequest,
+};
+use crate::archive::stock;
 use crate::raft::Change;
 use crate::replica::{Admin, MAX_ADMIN_TIMEOUT_MS};
-use crate::types::{ServerId, ShardId};
+use crate::types::{ClusterId, ServerId, ShardId};
 use axum::Json;
 use axum::extract::State;
 use serde::de::DeserializeOwned;
@@ -17,6 +20,8 @@ const TIMEOUT_MS: u64 = 40_000;
 const TRANSFER_TIMEOUT_MS: u64 = 10_000;
 /// The replica answers by the deadline; this is for one that can't.
 const LAST_RESORT: Duration = Duration::from_secs(3);
+/// Between two looks at the archive.
+const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 pub async fn members(State(door): State<Door>, body: Body) -> Result<Json<Answer>, ApiError> {
     let request: MembersRequest = read(&body.bytes)?;
@@ -40,6 +45,51 @@ pub async fn snapshot(State(door): State<Door>) -> Result<Json<SnapshotTaken>, A
     door.must_be_ready()?;
     let snapshot = snapshots::take(&door).await?;
     Ok(Json(SnapshotTaken { snapshot }))
+}
+
+/// Answers when a loss of all servers would not take an entry or a snapshot any more. The archive itself is asked, so any server can tell.
+pub async fn durable(State(door): State<Door>, body: Body) -> Result<Json<Durable>, ApiError> {
+    let asked: Durable = read(&body.bytes)?;
+    let wanted = match (door.layout.shards(), asked.index, asked.snapshot) {
+        (1, Some(wanted), None) | (2.., None, Some(wanted)) => wanted,
+        (1, ..) => return Err(bad_request("there is one shard: name an `index`")),
+        _ => return Err(bad_request("there are several shards: name a `snapshot`")),
+    };
+    door.must_be_ready()?;
+    let objects = door.shared.archive.get();
+    let objects = objects.ok_or_else(|| bad_request("this server has no --archive"))?;
+    let look = async || {
+        let name = door.shared.status().cluster.unwrap_or_default();
+        let name = u64::from_str_radix(&name, 16).map_err(|_| "the cluster has no name yet")?;
+        let objects = objects.clone();
+        let look = move || stock::durable(objects.as_ref(), ClusterId(name));
+        let seen = tokio::task::spawn_blocking(look)
+            .await
+            .map_err(|error| error.to_string())?;
+        seen.map_err(|error| error.to_string())
+    };
+    let mut why = "the archive does not answer".to_owned();
+    let waiting = async {
+        loop {
+            why = match look().await {
+                Ok(reached) if reached >= wanted => return reached,
+                Ok(reached) => format!("the archive has come to {reached}"),
+                Err(why) => why,
+            };
+            tokio::time::sleep(LOOK_AGAIN).await;
+        }
+    };
+    let limit = asked
+        .timeout_ms
+        .unwrap_or(TIMEOUT_MS)
+        .min(MAX_ADMIN_TIMEOUT_MS);
+    let reached = tokio::time::timeout(Duration::from_millis(limit), waiting).await;
+    let reached = reached.map_err(|_| ApiError::new("timeout", false, why))?;
+    Ok(Json(Durable {
+        index: asked.index.and(Some(reached)),
+        snapshot: asked.snapshot.and(Some(reached)),
+        timeout_ms: None,
+    }))
 }
 
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {

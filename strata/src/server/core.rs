@@ -74,6 +74,7 @@ struct Seat {
     installed_before: u64,
     /// The log says that the state proved to be broken.
     said_broken: bool,
+    alarm: archive::Alarm,
 }
 
 /// Starts the threads, each with its queue.
@@ -96,6 +97,7 @@ pub fn start(
             joined_ms: None,
             installed_before: shared.installed_total(shard),
             said_broken: false,
+            alarm: archive::Alarm::default(),
         });
     }
     for (queue, seats) in queues.into_iter().zip(seats) {
@@ -284,9 +286,15 @@ impl Seat {
     /// Returns whether one of them had to be waited for.
     fn carry_out(&mut self, doors: &Doors, effects: Vec<Effect>) -> bool {
         let (shard, mut waited) = (self.shard, false);
+        let ours = self.replica.standing();
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => doors.peers.send(shard, to, message),
+                Effect::Send { to, message } => doors.peers.send(shard, ours, to, message),
+                Effect::Refused { server, standing } => tracing::error!(
+                    shard = shard.0,
+                    "refused {server}: its folder is of {standing}, this server's of {ours}. Stop the servers whose data you don't \
+                     want, and start them on empty folders with --join"
+                ),
                 Effect::Peers { keep, addresses } => doors.peers.keep(shard, keep, addresses),
                 Effect::ToShard { shard, input } => {
                     // The process is ending if nobody takes it.
@@ -331,6 +339,8 @@ impl Seat {
             self.joined_ms = Some(millis(started));
         }
         let (before, joined_ms) = (self.installed_before, self.joined_ms);
-        shared.publish(self.shard, self.replica.status(), before, joined_ms);
+        let status = self.replica.status();
+        self.alarm.tell(self.shard, &status.archive, Instant::now());
+        shared.publish(self.shard, status, before, joined_ms);
     }
 }

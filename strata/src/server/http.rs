@@ -87,6 +87,7 @@ pub async fn serve(port: Port, shared: Arc<Shared>, jobs: Jobs, layout: Arc<Layo
         .route("/admin/members", post(admin::members))
         .route("/admin/transfer", post(admin::transfer))
         .route("/admin/snapshot", post(admin::snapshot))
+        .route("/admin/durable", post(admin::durable))
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .with_state(door)
         .into_make_service_with_connect_info::<Line>();

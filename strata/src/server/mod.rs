@@ -26,6 +26,7 @@ mod waiting;
 mod wire;
 
 pub use config::Config;
+pub(crate) use peers::cluster_at;
 pub use storage::now_ms;
 
 use crate::api::RecoveryStatus;
@@ -109,7 +110,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
         Arc::new(config.layout.clone()),
     ));
 
-    let archive = archive::start(config.archive_to.as_ref(), &config.layout, &jobs)?;
+    let archive = archive::start(&config, &shared, &jobs)?;
     let Parts {
         replicas,
         log,

@@ -26,15 +26,15 @@ use super::Config;
 use super::jobs::Jobs;
 use super::wire::{self, Frame, Hello};
 use crate::raft::Message;
-use crate::replica::Input;
-use crate::types::{ClusterId, ServerId, ShardId};
+use crate::replica::{Input, Standing};
+use crate::types::{ClusterId, NOBODY, ServerId, ShardId};
 use parking_lot::Mutex;
 use socket2::TcpKeepalive;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -44,6 +44,8 @@ use tokio::time::timeout;
 const QUEUE: usize = 4_096;
 const CONNECT: Duration = Duration::from_millis(500);
 const GIVE_UP: Duration = Duration::from_millis(1_000);
+/// For a server that is asked for its cluster.
+const ANSWER: Duration = Duration::from_secs(3);
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LAST_BACKOFF: Duration = Duration::from_millis(200);
 /// The connections of a process that has ended end within this time where the network is sound.
@@ -111,8 +113,8 @@ struct Wanted {
     addresses: BTreeMap<ServerId, String>,
 }
 
-/// A message with its shard.
-type Addressed = (ShardId, Message);
+/// A message with its shard, and how this server stood there when it was sent.
+type Addressed = (ShardId, Standing, Message);
 
 struct Link {
     addr: String,
@@ -122,7 +124,7 @@ struct Link {
 }
 
 impl Peers {
-    pub fn send(&self, shard: ShardId, to: ServerId, message: Message) {
+    pub fn send(&self, shard: ShardId, standing: Standing, to: ServerId, message: Message) {
         let mut links = self.0.lock();
         if !links.links.contains_key(&to) {
             links.dial(to);
@@ -133,7 +135,7 @@ impl Peers {
                 _ => &link.queue,
             };
             // Full: the peer is away or slow, and will be told again.
-            let _ = queue.try_send((shard, message));
+            let _ = queue.try_send((shard, standing, message));
         }
     }
 
@@ -301,6 +303,20 @@ async fn dial(
     }
 }
 
+/// The cluster of the server that hears its peers at this address; `None`: none answers.
+pub async fn cluster_at(addr: &str) -> Option<ClusterId> {
+    let hello = Hello {
+        from: NOBODY,
+        to: NOBODY,
+        address: String::new(),
+        layout: 0,
+    };
+    let mut stream = connect(addr).await.ok()?;
+    stream.write_all(&wire::hello(&hello)).await.ok()?;
+    let answer = timeout(ANSWER, stream.read_u64_le()).await;
+    answer.ok()?.ok().map(ClusterId)
+}
+
 async fn connect(addr: &str) -> io::Result<TcpStream> {
     let stream = timeout(CONNECT, TcpStream::connect(addr)).await??;
     stream.set_nodelay(true)?;
@@ -315,6 +331,7 @@ async fn send(
     queue: &mut mpsc::Receiver<Addressed>,
 ) -> io::Result<()> {
     let mut messages = Vec::new();
+    let mut told = BTreeMap::new();
     loop {
         if !bytes.is_empty() {
             timeout(GIVE_UP, stream.write_all(&bytes)).await??;
@@ -336,7 +353,10 @@ async fn send(
                 }
             }
         }
-        for (shard, message) in messages.drain(..) {
+        for (shard, standing, message) in messages.drain(..) {
+            if told.insert(shard, standing) != Some(standing) {
+                wire::encode_standing(shard, standing, &mut bytes);
+            }
             wire::encode(shard, &message, &mut bytes);
         }
     }
@@ -394,12 +414,17 @@ impl Inbound {
             .with_interval(TRIED_EVERY)
             .with_retries(TRIED_TIMES);
         socket2::SockRef::from(&stream).set_tcp_keepalive(&tries)?;
-        let (stream, answers) = stream.into_split();
+        let (stream, mut answers) = stream.into_split();
         let mut stream = BufReader::with_capacity(64 << 10, stream);
         let said = timeout(CONNECT, wire::read_hello(&mut stream)).await??;
         let Hello {
             from, to, address, ..
         } = said;
+        if to == NOBODY {
+            let cluster = self.introductions.0.lock().cluster;
+            let cluster = cluster.ok_or_else(|| io::Error::other("the cluster has no name yet"))?;
+            return answers.write_u64_le(cluster.0).await;
+        }
         if to != self.id {
             let id = self.id;
             return Err(io::Error::other(format!("{from} wants {to}, this is {id}")));
@@ -438,10 +463,13 @@ impl Inbound {
     ) -> io::Result<()> {
         // Until it is held against this server's own, which may not be known yet.
         let mut cluster = None;
+        let mut standings = BTreeMap::new();
         loop {
             let frame = wire::read(&mut stream).await?;
-            if let Frame::Cluster(theirs) = frame {
-                cluster = Some(theirs);
+            match frame {
+                Frame::Cluster(theirs) => cluster = Some(theirs),
+                Frame::Standing(shard, standing) => _ = standings.insert(shard, standing),
+                Frame::Message(..) => {}
             }
             if let Some(theirs) = cluster
                 && self.introductions.admit(from, theirs)?
@@ -458,7 +486,14 @@ impl Inbound {
             if !self.jobs.has(shard) {
                 return Err(io::Error::other(format!("there is no shard {}", shard.0)));
             }
-            let input = Input::Message { from, message };
+            let input = match standings.get(&shard) {
+                Some(&standing) => Input::Introduced {
+                    from,
+                    standing,
+                    message,
+                },
+                None => Input::Message { from, message },
+            };
             if self.jobs.input(shard, input).is_err() {
                 return Ok(());
             }
@@ -509,7 +544,6 @@ impl Inbound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::AsyncReadExt;
 
     #[tokio::test]
     async fn a_connection_of_a_server_that_refuses_new_ones_is_asked_whether_it_is_one() {

@@ -1,9 +1,11 @@
 //! What clients can see of a server at any time.
 
 use crate::api::{RecoveryStatus, Status};
+use crate::archive::Objects;
 use crate::shards::Layout;
 use crate::types::{ServerId, ShardId};
 use parking_lot::{Mutex, MutexGuard};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 pub struct Shared {
@@ -12,6 +14,7 @@ pub struct Shared {
     bounds: Vec<String>,
     /// By shard.
     shards: Vec<Mutex<Status>>,
+    pub archive: OnceLock<Arc<dyn Objects>>,
 }
 
 impl Shared {
@@ -24,6 +27,7 @@ impl Shared {
         };
         Self {
             started: Instant::now(),
+            archive: OnceLock::new(),
             bounds: layout.bounds().to_vec(),
             shards: layout.all().map(|_| Mutex::new(status())).collect(),
         }

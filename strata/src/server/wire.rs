@@ -10,12 +10,18 @@
 //! A connection carries messages one way only, from the server that dialled it. Its first frame tells the sender's
 //! cluster, if the sender knows it: a message without effect, and behind it the name as u64. Programs from before there
 //! were names pass over what stands behind a message.
+//!
+//! In the same way a frame tells the sender's [`Standing`] in a shard, before the first message and whenever it has changed:
+//! `shard u16 | flags u8: 1 has a lineage, 2 has a cluster, 4 overloaded | lineage u64 | cluster u64`.
+//!
+//! A hello from and to server 0 asks which cluster runs here. The answer is its name as u64, or none.
 
 use crate::raft::Message;
+use crate::replica::Standing;
 #[cfg(doc)]
 use crate::shards::Layout;
-use crate::types::{ClusterId, ServerId, ShardId};
-use bytes::BufMut;
+use crate::types::{ClusterId, Lineage, ServerId, ShardId};
+use bytes::{Buf, BufMut};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -23,6 +29,7 @@ const MAGIC: &[u8; 8] = b"STRATAP4";
 const SHARDED_MAGIC: &[u8; 8] = b"STRATAP5";
 /// A longer frame is not believed.
 const MAX_FRAME: usize = 64 << 20;
+const STANDING_BYTES: usize = 19;
 
 /// How a connection begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +97,8 @@ pub enum Frame {
     Message(ShardId, Message),
     /// The sender belongs to this cluster.
     Cluster(ClusterId),
+    /// Holds for the messages of this shard that follow.
+    Standing(ShardId, Standing),
 }
 
 /// Appends a frame to `out`.
@@ -102,9 +111,32 @@ pub fn encode(shard: ShardId, message: &Message, out: &mut Vec<u8>) {
 
 /// Appends a frame that tells the sender's cluster.
 pub fn encode_cluster(cluster: ClusterId, out: &mut Vec<u8>) {
-    // An answer to a question that nobody asks: ids of reads begin later.
-    let nothing = Message::ReadIndexReply { id: 0, index: 0 };
-    encode_with(&nothing, &cluster.0.to_le_bytes(), out);
+    encode_with(&Message::NOTHING, &cluster.0.to_le_bytes(), out);
+}
+
+pub fn encode_standing(shard: ShardId, standing: Standing, out: &mut Vec<u8>) {
+    let Standing {
+        lineage,
+        cluster,
+        overloaded,
+    } = standing;
+    let mut behind = shard.0.to_le_bytes().to_vec();
+    behind.put_u8(
+        u8::from(lineage.is_some()) | u8::from(cluster.is_some()) << 1 | u8::from(overloaded) << 2,
+    );
+    behind.put_u64_le(lineage.unwrap_or_default().0);
+    behind.put_u64_le(cluster.map_or(0, |cluster| cluster.0));
+    encode_with(&Message::NOTHING, &behind, out);
+}
+
+fn decode_standing(mut behind: &[u8]) -> Frame {
+    let (shard, flags) = (ShardId(behind.get_u16_le()), behind.get_u8());
+    let standing = Standing {
+        lineage: (flags & 1 != 0).then_some(Lineage(behind.get_u64_le())),
+        cluster: (flags & 2 != 0).then_some(ClusterId(behind.get_u64_le())),
+        overloaded: flags & 4 != 0,
+    };
+    Frame::Standing(shard, standing)
 }
 
 fn encode_with(message: &Message, behind: &[u8], out: &mut Vec<u8>) {
@@ -137,6 +169,9 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
         postcard::take_from_bytes(&payload).map_err(|error| broken(&error.to_string()))?;
     if let Ok(name) = behind.try_into() {
         return Ok(Frame::Cluster(ClusterId(u64::from_le_bytes(name))));
+    }
+    if behind.len() == STANDING_BYTES {
+        return Ok(decode_standing(behind));
     }
     let shard = behind.try_into().map_or(0, u16::from_le_bytes);
     Ok(Frame::Message(ShardId(shard), message))
@@ -186,11 +221,18 @@ mod tests {
         encode(ShardId(0), &message, &mut bytes);
         encode_cluster(ClusterId(9), &mut bytes);
         encode(ShardId(300), &Message::ReadIndex { id: 7 }, &mut bytes);
+        let standing = Standing {
+            lineage: None,
+            cluster: Some(ClusterId(9)),
+            overloaded: true,
+        };
+        encode_standing(ShardId(2), standing, &mut bytes);
         let mut stream = bytes.as_slice();
         let frames = [
             Frame::Message(ShardId(0), message),
             Frame::Cluster(ClusterId(9)),
             Frame::Message(ShardId(300), Message::ReadIndex { id: 7 }),
+            Frame::Standing(ShardId(2), standing),
         ];
         for frame in frames {
             assert_eq!(read(&mut stream).await.unwrap(), frame);

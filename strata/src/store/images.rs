@@ -43,16 +43,19 @@ pub fn write(
                 Err(error) => refused(meta, error),
             }
         }
-        Effect::Install { meta, root, live } => {
-            match checkpoints.install(&meta, root, live.map(|live| *live), now_ms) {
-                Ok(machine) => Ok(Input::Installed {
-                    meta,
-                    machine: Box::new(machine),
-                    chain: checkpoints.manifest().chain(),
-                }),
-                Err(error) => refused(meta, error),
-            }
-        }
+        Effect::Install {
+            meta,
+            root,
+            live,
+            lineage,
+        } => match checkpoints.install_as(lineage, &meta, root, live.map(|live| *live), now_ms) {
+            Ok(machine) => Ok(Input::Installed {
+                meta,
+                machine: Box::new(machine),
+                chain: checkpoints.manifest().chain(),
+            }),
+            Err(error) => refused(meta, error),
+        },
         other => unreachable!("{other:?} is for others"),
     }
 }

@@ -56,6 +56,10 @@ impl Strata {
             "--out".into(),
             data_folder(node).display().to_string(),
         ]);
+        // What is lost is for the run to judge. Other builds may not know the flag.
+        program
+            .args
+            .extend(self.binary.is_none().then(|| "--accept-loss".to_owned()));
         program.log = log(node);
         program
     }

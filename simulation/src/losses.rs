@@ -1,0 +1,287 @@
+//! A cluster is lost as a whole and restored, again and again, each time in one of the ways in which operators do it.
+//!
+//! Whoever leads must archive, also a server that joined with an empty disk. What was acknowledged and said to be archived must come
+//! back, and so must all that came back before.
+
+use super::host::Host;
+use super::invariants::Violation;
+use super::load::Load;
+use super::world::World;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use strata::api::{Answer, ApiError, KvOp, Request};
+use strata::machine::Machine;
+use strata::raft::Change;
+use strata::replica::{Admin, Ticket};
+use strata::types::ServerId;
+
+/// An operator asks again after so long.
+const AGAIN_MS: u64 = 300;
+/// The server that is to lead in the end; where one comes without data, it is this one.
+const NEWCOMER: ServerId = ServerId(3);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    Three,
+    Five,
+    /// One of three starts on an empty disk.
+    Late,
+    /// Before that, it tries a folder that is restored from the cluster of the other two.
+    Stranger,
+    /// One is restored, and two are added.
+    One,
+    Replaced,
+}
+
+/// The last two change members, which those of several shards don't.
+const WAYS: [Way; 6] = [
+    Way::Three,
+    Way::Five,
+    Way::Late,
+    Way::Stranger,
+    Way::One,
+    Way::Replaced,
+];
+
+/// Writes a new key each time, and waits for no answer.
+struct Writes {
+    last: Ticket,
+    acknowledged: Rc<RefCell<BTreeMap<Ticket, Answer>>>,
+}
+
+fn key(ticket: Ticket) -> String {
+    format!("0-after-loss-{ticket}")
+}
+
+impl Load for Writes {
+    fn clients(&self) -> usize {
+        1
+    }
+
+    fn is_idle(&self, _client: usize) -> bool {
+        true
+    }
+
+    fn ask(
+        &mut self,
+        _client: usize,
+        servers: &[ServerId],
+        _now_ms: u64,
+        draw: &mut dyn FnMut(u64) -> u64,
+    ) -> Option<(ServerId, Ticket, Request)> {
+        self.last += 1;
+        let request = Request {
+            op: KvOp::Put {
+                key: key(self.last),
+                value: "kept".into(),
+            },
+            session: None,
+            stale: false,
+            timeout_ms: None,
+        };
+        Some((
+            servers[draw(servers.len() as u64) as usize],
+            self.last,
+            request,
+        ))
+    }
+
+    fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, _now_ms: u64) {
+        // Higher tickets are the operator's.
+        let answer = result.ok().filter(|_| ticket <= self.last);
+        self.acknowledged
+            .borrow_mut()
+            .extend(answer.map(|answer| (ticket, answer)));
+    }
+
+    fn server_gone(&mut self, _server: ServerId, _now_ms: u64) {}
+
+    fn acknowledged(&self) -> u64 {
+        self.acknowledged.borrow().len() as u64
+    }
+
+    fn judge(&mut self, machine: &Machine) -> Option<Result<(), Violation>> {
+        let acknowledged = self.acknowledged.borrow();
+        let lost = acknowledged
+            .keys()
+            .map(|ticket| key(*ticket))
+            .find(|key| machine.get(key).is_none());
+        Some(lost.map_or(Ok(()), |key| {
+            Err(Violation(format!(
+                "{key} was archived, and does not come back"
+            )))
+        }))
+    }
+}
+
+impl World {
+    pub(super) fn play_losses(&mut self) -> Result<(), Violation> {
+        let acknowledged = Rc::new(RefCell::new(BTreeMap::new()));
+        self.load = Box::new(Writes {
+            last: 0,
+            acknowledged: acknowledged.clone(),
+        });
+        if self.options.losses > 0 && self.options.shards > 1 {
+            self.insist("no snapshot of all shards is archived", None, |world| {
+                world.archive.claimed_snapshot() > 0
+            })?;
+        }
+        for round in 1..=self.options.losses {
+            let way = WAYS[self.random(if self.options.shards > 1 { 4 } else { 6 }) as usize];
+            let played = self
+                .come_back(way)
+                .and_then(|()| self.judge_loss(&acknowledged));
+            played.map_err(|Violation(why)| {
+                Violation(format!("after loss {round} ({way:?}): {why}"))
+            })?;
+            self.report.coverage.count("all-lost");
+        }
+        Ok(())
+    }
+
+    /// If all were lost now.
+    fn judge_loss(
+        &mut self,
+        acknowledged: &RefCell<BTreeMap<Ticket, Answer>>,
+    ) -> Result<(), Violation> {
+        self.check_archive()?;
+        let back = self.archive.restored().map_err(Violation)?;
+        acknowledged
+            .borrow_mut()
+            .retain(|_, answer| answer.index <= back.restored.index);
+        self.load.judge(&back.machines[0]).unwrap_or(Ok(()))
+    }
+
+    fn come_back(&mut self, way: Way) -> Result<(), Violation> {
+        let (servers, voters, restored): (u64, &[u64], &[u64]) = match way {
+            Way::Three => (3, &[1, 2, 3], &[1, 2, 3]),
+            Way::Five => (5, &[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]),
+            Way::Late => (3, &[1, 2, 3], &[1, 2]),
+            Way::Stranger => (2, &[1, 2, 3], &[1, 2]),
+            Way::One => (3, &[1], &[1]),
+            Way::Replaced => (4, &[1, 2, 4], &[1, 2, 4]),
+        };
+        let voters: BTreeSet<ServerId> = voters.iter().copied().map(ServerId).collect();
+        self.lose_everything();
+        for id in 1..=servers {
+            self.set_up(ServerId(id), restored.contains(&id).then_some(&voters))?;
+        }
+        self.archive.forget_cluster();
+        // Messages get lost, the archive breaks off, and servers crash while they install images.
+        self.network.healed = false;
+        self.start_all()?;
+        self.pass(500, 1_000)?;
+        self.heal()?;
+        match way {
+            Way::Stranger => self.try_stranger(&voters)?,
+            Way::One => {
+                for id in [ServerId(2), NEWCOMER] {
+                    self.bring_in(id, Change::Add { id, address: None })?;
+                }
+            }
+            Way::Replaced => self.bring_in(
+                NEWCOMER,
+                Change::Replace {
+                    remove: ServerId(4),
+                    add: NEWCOMER,
+                    address: None,
+                },
+            )?,
+            Way::Three | Way::Five | Way::Late => {}
+        }
+        self.insist("the servers don't agree", None, Self::agree)?;
+        // Several shards spread their leaders by themselves.
+        if self.options.shards == 1 {
+            let hand_over = Some(Admin::Transfer(Some(NEWCOMER)));
+            self.insist("the newcomer does not lead", hand_over, |world| {
+                world.leader() == Some(NEWCOMER)
+            })?;
+        }
+        self.await_archived()?;
+        self.pass(0, 400)
+    }
+
+    /// A new machine, with a folder that is restored for these voters, or an empty one.
+    fn set_up(
+        &mut self,
+        id: ServerId,
+        voters: Option<&BTreeSet<ServerId>>,
+    ) -> Result<(), Violation> {
+        let mut host = Host::new(id, BTreeSet::new(), self.random(u64::MAX), &self.options);
+        if voters.is_some() {
+            host.disk = self.archive.restore(voters.cloned()).map_err(Violation)?.0;
+        }
+        self.hosts.insert(id, host);
+        Ok(())
+    }
+
+    /// Its log ends in a higher term than the others', so it would win the election that their restart brings.
+    fn try_stranger(&mut self, voters: &BTreeSet<ServerId>) -> Result<(), Violation> {
+        self.await_archived()?;
+        self.stranger = Some(NEWCOMER);
+        self.set_up(NEWCOMER, Some(voters))?;
+        for id in self.ids() {
+            self.stop(id, false);
+            self.start(id)?;
+        }
+        self.pass(500, 500)?;
+        self.stop(NEWCOMER, false);
+        self.host(NEWCOMER).wipe();
+        self.stranger = None;
+        self.start(NEWCOMER)
+    }
+
+    fn bring_in(&mut self, id: ServerId, change: Change) -> Result<(), Violation> {
+        self.insist(
+            "a server is not added",
+            Some(Admin::Change(change)),
+            |world| {
+                world
+                    .membership()
+                    .is_some_and(|members| members.voters.contains(&id) && !members.is_joint())
+            },
+        )
+    }
+
+    /// Until more was written, and leaders say that it is archived.
+    fn await_archived(&mut self) -> Result<(), Violation> {
+        let more = self.load.acknowledged() + 5;
+        self.insist("nothing is written", None, |world| {
+            world.load.acknowledged() >= more
+        })?;
+        let replicas = self.hosts.values().filter_map(Host::replica);
+        let applied = replicas
+            .map(|replica| replica.machine().applied())
+            .fold(0, u64::max);
+        let now_ms = self.now_ms;
+        self.insist("nothing is archived", None, |world| {
+            world.archive.claimed >= applied || world.archive.claimed_snapshot() > now_ms
+        })
+    }
+
+    fn pass(&mut self, least_ms: u64, spread_ms: u64) -> Result<(), Violation> {
+        let end = self.now_ms + least_ms + self.random(spread_ms);
+        self.until(end, |_| false)
+    }
+
+    /// Waits until something holds, and asks the leader for it meanwhile.
+    fn insist(
+        &mut self,
+        otherwise: &str,
+        order: Option<Admin>,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Result<(), Violation> {
+        let end = self.now_ms + self.options.heal_ms;
+        while !holds(self) {
+            if self.now_ms >= end {
+                return Err(Violation(format!("{otherwise}: {}", self.describe())));
+            }
+            if let Some(order) = &order {
+                self.admin(order.clone())?;
+            }
+            self.until(self.now_ms + AGAIN_MS, &holds)?;
+        }
+        Ok(())
+    }
+}

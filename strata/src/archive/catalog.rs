@@ -1,0 +1,160 @@
+//! The clusters of an archive, each by itself: one that is damaged hides no other.
+
+use super::entries::Entries;
+use super::layout::Shard;
+use super::manifest::Manifests;
+use super::restore::{Wanted, Which};
+use super::writer::pieces;
+use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result};
+use crate::offline::Point;
+use crate::types::ClusterId;
+
+/// See the module.
+#[derive(Default)]
+pub struct Catalog {
+    /// Each with the newest sound manifest of its first shard; the one that was archived last comes last.
+    pub clusters: Vec<(ClusterId, Manifest)>,
+    pub unreadable: Vec<Unreadable>,
+    /// Those whose manifests the storage did not give, and why.
+    pub not_reached: Vec<(ClusterId, String)>,
+}
+
+/// A cluster of which nothing can be restored.
+pub struct Unreadable {
+    pub cluster: ClusterId,
+    pub why: String,
+    /// When it archived last, if its log tells.
+    time_ms: Option<u64>,
+}
+
+/// The clusters of which a sound manifest was read, as in [`Catalog`].
+pub fn clusters(objects: &dyn Objects) -> Result<Vec<(ClusterId, Manifest)>> {
+    Ok(Catalog::read(objects)?.clusters)
+}
+
+impl Catalog {
+    pub fn read(objects: &dyn Objects) -> Result<Self> {
+        let mut found = Self::default();
+        for folder in objects.folders("")? {
+            let Ok(cluster) = u64::from_str_radix(&folder, 16).map(ClusterId) else {
+                continue;
+            };
+            let shard = Shard::of(cluster, FIRST_SHARD);
+            let Manifests { sound, damaged, .. } = match Manifests::read(objects, &shard) {
+                Ok(manifests) => manifests,
+                Err(error) => {
+                    found.not_reached.push((cluster, error.to_string()));
+                    continue;
+                }
+            };
+            if let Some(manifest) = sound {
+                found.clusters.push((cluster, manifest));
+                continue;
+            }
+            let last = pieces(objects, &shard)?
+                .pop()
+                .map(|piece| shard.piece(piece));
+            let why = match damaged.into_iter().next() {
+                Some(why) => why,
+                None if last.is_some() => "it has a log and no manifest".into(),
+                None => continue,
+            };
+            let last =
+                last.and_then(|name| Entries::decode(&name, &objects.read(&name).ok()?).ok());
+            let time_ms = last.map(|piece| piece.time_ms);
+            found.unreadable.push(Unreadable {
+                cluster,
+                why,
+                time_ms,
+            });
+        }
+        found.clusters.sort_by_key(|(_, manifest)| manifest.time_ms);
+        Ok(found)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.clusters.is_empty() && self.unreadable.is_empty() && self.not_reached.is_empty()
+    }
+
+    /// Where the newest cluster was restored and has nothing to give yet, the one before it has what is left.
+    pub(super) fn or_earlier(&self, wanted: &Wanted, error: ArchiveError) -> ArchiveError {
+        match (error, &self.clusters[..]) {
+            (ArchiveError::Refused(what), [.., (earlier, _), (newest, manifest)])
+                if wanted.cluster == Which::Newest
+                    && manifest.lineage.is_restored()
+                    && !matches!(wanted.point, Point::Index(_)) =>
+            {
+                ArchiveError::Incomplete {
+                    what: format!("cluster {newest}: {what}"),
+                    left: Box::new(Wanted {
+                        cluster: Which::Named(*earlier),
+                        ..wanted.clone()
+                    }),
+                }
+            }
+            (error, _) => error,
+        }
+    }
+
+    pub(super) fn choose(&self, wanted: &Wanted) -> Result<&(ClusterId, Manifest)> {
+        for (cluster, why) in &self.not_reached {
+            if !matches!(wanted.cluster, Which::Named(other) if other != *cluster) {
+                return Err(ArchiveError::failed(&format!("cluster {cluster}"), why));
+            }
+        }
+        let names: Vec<String> = self
+            .clusters
+            .iter()
+            .map(|(name, _)| name.to_string())
+            .collect();
+        let names = names.join(", ");
+        let mut unreadable = self.unreadable.iter();
+        let (chosen, instead) = match wanted.cluster {
+            Which::Named(name) => (
+                self.clusters.iter().find(|(cluster, _)| *cluster == name),
+                unreadable.find(|one| one.cluster == name),
+            ),
+            Which::Only if self.clusters.len() > 1 => {
+                return Err(ArchiveError::Refused(format!(
+                    "there are several clusters, the one that was archived last is the last of these: {names}; name one of them \
+                     with --cluster, or `newest`"
+                )));
+            }
+            Which::Only | Which::Newest => {
+                let newest = self.clusters.last();
+                let then = newest.map_or(0, |(_, manifest)| manifest.time_ms);
+                (
+                    newest,
+                    unreadable.find(|one| one.time_ms.is_none_or(|time| time >= then)),
+                )
+            }
+        };
+        match (chosen, instead) {
+            (Some(chosen), None) => Ok(chosen),
+            (Some((name, _)), Some(later)) => Err(ArchiveError::Incomplete {
+                what: format!("{later}; it may be the newest"),
+                left: Box::new(Wanted {
+                    cluster: Which::Named(*name),
+                    ..wanted.clone()
+                }),
+            }),
+            (None, Some(unreadable)) => Err(ArchiveError::Refused(unreadable.to_string())),
+            (None, None) if names.is_empty() => Err(ArchiveError::Refused(NONE.into())),
+            (None, None) => Err(ArchiveError::Refused(format!(
+                "there is no such cluster; there is: {names}"
+            ))),
+        }
+    }
+}
+
+pub(crate) const NONE: &str = "no cluster was archived there";
+
+impl std::fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "cluster {} can't be restored: {}",
+            self.cluster, self.why
+        )
+    }
+}

@@ -1,0 +1,180 @@
+//! Pieces of the log are joined as they age, so that no folder grows without end and none that is large is listed often.
+//!
+//! ```text
+//! "STRATJOI" | version u32
+//! piece   term u64 | snapshot u64 | length u32 | its bytes, as in `entries`
+//! crc32c u32 of all before it
+//! ```
+//! Each piece keeps its time and its snapshot. The joined object is there before its pieces go, and has no gap. Pieces after the
+//! newest checkpoint stay as they are: a new leader looks at no others.
+
+use super::entries::{Entries, VERSION, seal, unseal};
+use super::layout::{self, LogObject, LogPiece, Shard};
+use super::restore::AT_ONCE;
+use super::upload::PART_BYTES;
+use super::{ArchiveError, Objects, Result};
+use crate::parallel::in_parallel;
+use crate::types::Index;
+use bytes::{Buf, BufMut, Bytes};
+
+const MAGIC: &[u8; 8] = b"STRATJOI";
+const HEADER: usize = 12;
+const PIECE_HEADER: usize = 20;
+/// After one checkpoint. An archive of an earlier version may have a million pieces, and the next checkpoint must not wait for all.
+const MOST_PIECES: usize = 1 << 15;
+
+/// How pieces are joined.
+#[derive(Clone, Copy, Debug)]
+pub struct Joining {
+    /// So many become one, unless they are large. As many of the newest stay as they are.
+    pub pieces: usize,
+    /// Joined objects in one folder.
+    pub per_folder: usize,
+    /// Requests at the same time.
+    pub at_once: usize,
+}
+
+impl Default for Joining {
+    fn default() -> Self {
+        Self {
+            pieces: 256,
+            per_folder: 1_000,
+            at_once: AT_ONCE,
+        }
+    }
+}
+
+impl LogObject {
+    /// The pieces in its bytes, in order.
+    pub fn decode(&self, bytes: &[u8]) -> Result<Vec<(LogPiece, Entries)>> {
+        let corrupt = |what| ArchiveError::corrupt(&self.name, what);
+        let piece = |term, snapshot, bytes| {
+            let read = Entries::decode(&self.name, bytes)?;
+            let ends = read.entries.first().zip(read.entries.last());
+            let (first, last) = ends.ok_or_else(|| corrupt("it has no entries"))?;
+            Ok::<_, ArchiveError>((
+                LogPiece {
+                    first: first.index,
+                    last: last.index,
+                    term,
+                    snapshot,
+                },
+                read,
+            ))
+        };
+        let mut pieces = Vec::new();
+        if self.latest_ms.is_none() {
+            pieces.push(piece(self.span.term, self.span.snapshot, bytes)?);
+        } else {
+            let mut rest = unseal(&self.name, bytes, MAGIC, HEADER)?;
+            while !rest.is_empty() {
+                let cut = || corrupt("a piece reaches over the end");
+                let (mut head, after) = rest.split_at_checked(PIECE_HEADER).ok_or_else(cut)?;
+                let (term, snapshot) = (head.get_u64_le(), head.get_u64_le());
+                let (bytes, after) = after
+                    .split_at_checked(head.get_u32_le() as usize)
+                    .ok_or_else(cut)?;
+                pieces.push(piece(term, snapshot, bytes)?);
+                rest = after;
+            }
+        }
+        match pieces.iter().map(|(piece, _)| *piece).reduce(span) == Some(self.span) {
+            true => Ok(pieces),
+            false => Err(corrupt("it has other entries than its name says")),
+        }
+    }
+}
+
+fn span(a: LogPiece, b: LogPiece) -> LogPiece {
+    LogPiece {
+        first: a.first,
+        last: a.last.max(b.last),
+        term: a.term.max(b.term),
+        snapshot: a.snapshot.max(b.snapshot),
+    }
+}
+
+fn encode(pieces: &[(LogPiece, Entries)]) -> Bytes {
+    let mut out = MAGIC.to_vec();
+    out.put_u32_le(VERSION);
+    for (piece, entries) in pieces {
+        let bytes = entries.encode();
+        out.put_u64_le(piece.term);
+        out.put_u64_le(piece.snapshot);
+        out.put_u32_le(bytes.len() as u32);
+        out.put(bytes);
+    }
+    seal(out)
+}
+
+/// The folders of joined objects, the oldest first.
+pub(super) fn folders(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String>> {
+    let names = objects.folders(&shard.joined())?.into_iter();
+    let ours = names.filter(|name| layout::number(name).is_some());
+    Ok(ours
+        .map(|name| format!("{}/{name}", shard.joined()))
+        .collect())
+}
+
+pub(super) fn list(objects: &dyn Objects, folder: &str) -> Result<Vec<LogObject>> {
+    let listed = objects.list(folder)?.into_iter();
+    Ok(listed
+        .filter_map(|one| LogObject::parse_joined(folder, &one.name))
+        .collect())
+}
+
+impl Joining {
+    /// Joins the older ones of these pieces, which are in order, each with its bytes; none that ends after `tip`.
+    pub(super) fn join(
+        self,
+        objects: &dyn Objects,
+        shard: &Shard,
+        pieces: &[(LogPiece, u64)],
+        tip: Index,
+    ) -> Result<()> {
+        let aged = pieces.len().saturating_sub(self.pieces).min(MOST_PIECES);
+        let aged = pieces[..aged]
+            .iter()
+            .take_while(|(piece, _)| piece.last <= tip);
+        let (mut group, mut bytes) = (Vec::new(), 0);
+        for (piece, length) in aged {
+            group.push(shard.object(*piece));
+            bytes += length;
+            if group.len() >= self.pieces || bytes >= PART_BYTES as u64 {
+                self.join_group(objects, shard, &group)?;
+                (group, bytes) = (Vec::new(), 0);
+            }
+        }
+        Ok(())
+    }
+
+    fn join_group(self, objects: &dyn Objects, shard: &Shard, group: &[LogObject]) -> Result<()> {
+        let read = in_parallel(group, self.at_once, |object| {
+            match objects
+                .read(&object.name)
+                .and_then(|bytes| object.decode(&bytes))
+            {
+                // It stays, for `verify` to name.
+                Err(error) if error.damaged().is_some() => Ok(Vec::new()),
+                read => read,
+            }
+        })?;
+        let read: Vec<_> = read.into_iter().flatten().collect();
+        for run in read.chunk_by(|(before, _), (next, _)| next.first <= before.last + 1) {
+            let all = run.iter().map(|(piece, _)| *piece).fold(run[0].0, span);
+            let latest_ms = run.iter().map(|(_, piece)| piece.time_ms).fold(0, u64::max);
+            let folder = match folders(objects, shard)?.pop() {
+                Some(newest) if objects.list(&newest)?.len() < self.per_folder => newest,
+                _ => format!("{}/{:020}", shard.joined(), all.first),
+            };
+            objects.put(
+                &LogObject::joined(&folder, all, latest_ms).name,
+                encode(run),
+            )?;
+            in_parallel(run, self.at_once, |(piece, _)| {
+                objects.remove(&shard.piece(*piece))
+            })?;
+        }
+        Ok(())
+    }
+}

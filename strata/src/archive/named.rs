@@ -1,0 +1,248 @@
+//! Restore points with a name, kept until somebody releases them.
+//!
+//! Each is a small archive of its own, `kept/<name>/<copy>/`, with copies of the objects that it needs: no leader's retention
+//! has to know of it. `kept/<name>/point` is made last, if there is none, and says which copy counts.
+
+use super::objects::Listed;
+use super::plan::{self, Plan};
+use super::restore::{AT_ONCE, Wanted, Which};
+use super::{ArchiveError, Manifest, Objects, Result};
+use crate::disk::line;
+use crate::offline::Point;
+use crate::parallel::in_parallel;
+use crate::types::Index;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::hash::{BuildHasher, RandomState};
+
+const FOLDER: &str = "kept";
+const VERSION: u32 = 1;
+const LONGEST_NAME: usize = 100;
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedPoint {
+    version: u32,
+    #[serde(skip)]
+    name: String,
+    copy: String,
+    pub cluster: String,
+    /// Of the first shard.
+    pub index: Index,
+    /// 0: there is one shard.
+    pub snapshot: u64,
+    /// When it was named.
+    pub time_ms: u64,
+}
+
+fn folder(name: &str) -> Result<String> {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let begins = name.starts_with(|c: char| c.is_ascii_alphanumeric());
+    match begins && name.len() <= LONGEST_NAME && name.chars().all(allowed) {
+        true => Ok(format!("{FOLDER}/{name}")),
+        false => Err(ArchiveError::Refused(format!(
+            "{name:?}: a name has up to {LONGEST_NAME} of a-z, A-Z, 0-9, `-`, `_` and `.`, and begins with a letter or a digit"
+        ))),
+    }
+}
+
+pub fn names(objects: &dyn Objects) -> Result<Vec<String>> {
+    objects.folders(FOLDER)
+}
+
+fn must_exist(objects: &dyn Objects, name: &str) -> Result<()> {
+    let names = names(objects)?;
+    let known = match &names[..] {
+        _ if names.iter().any(|known| known == name) => return Ok(()),
+        [] => "none has a name".into(),
+        names => format!("there is: {}", names.join(", ")),
+    };
+    Err(ArchiveError::Refused(format!(
+        "no restore point is called {name}; {known}"
+    )))
+}
+
+/// Keeps a state under a name that is free. Also returns what is damaged in the archive, and was not needed.
+pub fn keep(
+    objects: &dyn Objects,
+    name: &str,
+    wanted: &Wanted,
+    time_ms: u64,
+) -> Result<(NamedPoint, Vec<String>)> {
+    let folder = folder(name)?;
+    let taken = || ArchiveError::Refused(format!("there is a restore point {name} already"));
+    if !objects.list(&folder)?.is_empty() {
+        return Err(taken());
+    }
+    plan::follow(objects, wanted, |plan| {
+        let point = NamedPoint {
+            version: VERSION,
+            name: name.to_owned(),
+            copy: format!("{:016x}", RandomState::new().hash_one(name)),
+            cluster: plan.cluster.to_string(),
+            index: plan.shards[0].index,
+            snapshot: plan.snapshot,
+            time_ms,
+        };
+        let json = serde_json::to_string(&point).expect("a point is plain data");
+        let copied = copy(objects, plan, &point.archive(objects));
+        // One whose answer was lost is there already.
+        if copied.is_ok()
+            && (objects.create(&format!("{folder}/point"), line::seal(&json).into())?
+                || NamedPoint::read(objects, name)? == point)
+        {
+            return Ok(point);
+        }
+        // What is left goes when the name is released.
+        let _ = remove_all(objects, &format!("{folder}/{}", point.copy));
+        let _ = objects.remove_folder(&folder);
+        Err(copied.err().unwrap_or_else(taken))
+    })
+}
+
+fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
+    for source in &plan.shards {
+        let (stock, shard) = (&source.stock, &source.stock.shard);
+        let parts = source
+            .chain
+            .iter()
+            .flat_map(|file| (0..file.parts.len()).map(move |part| (file, part)));
+        in_parallel(&parts.collect::<Vec<_>>(), AT_ONCE, |&(file, part)| {
+            to.put(&file.part(shard, part), file.read(from, shard, part)?)
+        })?;
+        let mut log = source.log.clone();
+        if plan.snapshot > 0 {
+            // The piece after a snapshot tells where that cuts the log.
+            let mut after = stock.log();
+            after.retain(|object| {
+                object.span.snapshot >= plan.snapshot && object.span.first <= source.index + 1
+            });
+            if after.is_empty() {
+                let what = format!(
+                    "the log at snapshot @{} is damaged; name another time",
+                    plan.snapshot
+                );
+                return Err(ArchiveError::Refused(what));
+            }
+            log.extend(
+                after
+                    .into_iter()
+                    .filter(|object| !source.log.contains(object)),
+            );
+        }
+        in_parallel(&log, AT_ONCE, |object| {
+            to.put(&object.name, stock.fetch(from, object)?.1)
+        })?;
+        let manifest = Manifest {
+            files: source.chain.clone(),
+            missing: Vec::new(),
+            ..stock.manifest.clone()
+        };
+        to.put(&shard.manifest(manifest.number), manifest.encode())?;
+    }
+    Ok(())
+}
+
+pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
+    let folder = folder(name)?;
+    must_exist(objects, name)?;
+    remove_all(objects, &folder)
+}
+
+/// From the top down, so that a point goes before what it needs.
+fn remove_all(objects: &dyn Objects, folder: &str) -> Result<()> {
+    in_parallel(&objects.list(folder)?, AT_ONCE, |one| {
+        objects.remove(&format!("{folder}/{}", one.name))
+    })?;
+    for inner in objects.folders(folder)? {
+        remove_all(objects, &format!("{folder}/{inner}"))?;
+    }
+    objects.remove_folder(folder)
+}
+
+impl NamedPoint {
+    pub fn read(objects: &dyn Objects, name: &str) -> Result<Self> {
+        let object = format!("{}/point", folder(name)?);
+        let bytes = match objects.read(&object) {
+            Err(ArchiveError::Missing { .. }) => {
+                must_exist(objects, name)?;
+                return Err(ArchiveError::Refused(format!(
+                    "{name} is not finished: keep it again, or release it"
+                )));
+            }
+            read => read?,
+        };
+        let json = line::open(&bytes).map_err(|what| ArchiveError::corrupt(&object, what))?;
+        let point = line::parse(json, VERSION..=VERSION)
+            .map_err(|what| ArchiveError::corrupt(&object, what))?;
+        Ok(Self {
+            name: name.to_owned(),
+            ..point
+        })
+    }
+
+    /// The archive that it is, with one cluster.
+    pub fn archive<'a>(&self, objects: &'a dyn Objects) -> impl Objects + use<'a> {
+        Within(objects, format!("{FOLDER}/{}/{}", self.name, self.copy))
+    }
+
+    /// What to restore of that; an error where its objects lead to an earlier state only.
+    pub fn wanted(&self, objects: &dyn Objects) -> Result<Wanted> {
+        let point = match self.snapshot {
+            0 => Point::Index(self.index),
+            number => Point::Time(number),
+        };
+        let wanted = Wanted {
+            cluster: Which::Only,
+            point,
+            voters: None,
+        };
+        let what = match plan::follow(&self.archive(objects), &wanted, |plan| Ok(plan.snapshot)) {
+            Ok((snapshot, _)) if snapshot == self.snapshot => return Ok(wanted),
+            Ok(_) => "the end of its log is missing".into(),
+            Err(ArchiveError::Incomplete { what, .. } | ArchiveError::Refused(what)) => what,
+            Err(error) => return Err(error),
+        };
+        Err(ArchiveError::corrupt(
+            &format!("{FOLDER}/{}/{}", self.name, self.copy),
+            what,
+        ))
+    }
+}
+
+/// The objects below a folder.
+struct Within<'a>(&'a dyn Objects, String);
+
+impl Within<'_> {
+    fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.1)
+            .trim_end_matches('/')
+            .to_owned()
+    }
+}
+
+impl Objects for Within<'_> {
+    fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
+        self.0.put(&self.path(name), bytes)
+    }
+
+    fn create(&self, name: &str, bytes: Bytes) -> Result<bool> {
+        self.0.create(&self.path(name), bytes)
+    }
+
+    fn read(&self, name: &str) -> Result<Bytes> {
+        self.0.read(&self.path(name))
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
+        self.0.list(&self.path(folder))
+    }
+
+    fn folders(&self, folder: &str) -> Result<Vec<String>> {
+        self.0.folders(&self.path(folder))
+    }
+
+    fn remove(&self, name: &str) -> Result<()> {
+        self.0.remove(&self.path(name))
+    }
+}

@@ -1,0 +1,237 @@
+//! Objects that are damaged or gone.
+
+use super::history::{Counter, NEVER, SOON, Watched, broken, count, time_of, to};
+use super::{back, latest};
+use crate::archive::restore::{Wanted, Which, accepting_loss, restore};
+use crate::archive::verify::Verified;
+use crate::archive::{MemoryObjects, Objects};
+use crate::disk::SimDisk;
+use crate::log::Segments;
+use crate::offline::Point;
+use crate::store::{self, StoreError};
+use crate::types::{ClusterId, Lineage};
+use std::sync::Arc;
+
+const HARMS: [fn(&MemoryObjects, &str); 2] = [
+    |objects, name| objects.remove(name).unwrap(),
+    |objects, name| objects.damage(name, 30),
+];
+
+/// The last object with this in its name.
+fn object(objects: &MemoryObjects, part: &str) -> String {
+    objects
+        .names()
+        .into_iter()
+        .rfind(|name| name.contains(part))
+        .unwrap()
+}
+
+fn piece(objects: &MemoryObjects, index: u64) -> String {
+    object(objects, &format!("/log/{index:020}"))
+}
+
+#[test]
+fn a_gap_in_the_log_is_told_and_less_is_restored_only_when_asked_for() {
+    for harm in HARMS {
+        let objects = MemoryObjects::default();
+        Counter::new(&objects, 100, NEVER).count_to(29);
+        harm(&objects, &piece(&objects, 25));
+        for point in [
+            Point::Latest,
+            Point::Index(27),
+            Point::Time(time_of(25)),
+            Point::Time(time_of(28)),
+        ] {
+            let error = count(&objects, &to(point)).unwrap_err();
+            assert!(
+                error.contains("from 25 to 25 is missing") && error.contains("--to 24"),
+                "{error}"
+            );
+        }
+        assert_eq!(count(&objects, &to(Point::Index(24))), Ok(24));
+        assert_eq!(count(&objects, &to(Point::Time(time_of(23)))), Ok(23));
+        assert!(broken(&objects).contains("25"));
+    }
+}
+
+#[test]
+fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
+    let sound = MemoryObjects::default();
+    Counter::new(&sound, 100, SOON).count_to(35);
+    for name in sound.names() {
+        for (removes, harm) in [true, false].into_iter().zip(HARMS) {
+            // Nothing tells that the last piece was ever there.
+            if removes && name == piece(&sound, 35) {
+                continue;
+            }
+            let objects = sound.copy();
+            harm(&objects, &name);
+            assert!(
+                name.contains("/manifest/") || !broken(&objects).is_empty(),
+                "{name}"
+            );
+            match count(&objects, &latest()) {
+                Ok(found) => assert_eq!(found, 35, "{name}"),
+                Err(error) => assert!(
+                    (32..=35).any(|index| name == piece(&sound, index)),
+                    "{name}: {error}"
+                ),
+            }
+        }
+    }
+}
+
+#[test]
+fn what_is_left_out_is_told_and_the_next_leader_goes_on() {
+    for part in ["/checkpoint/", "/manifest/", "/log/"] {
+        let objects = MemoryObjects::default();
+        let mut counter = Counter::new(&objects, 100, SOON);
+        counter.count_to(25);
+        let name = object(&objects, part);
+        objects.damage(&name, 30);
+        let told = back(&objects, &latest())
+            .map_or_else(|error| error, |(_, restored)| restored.left_out.concat());
+        assert!(told.contains(&name), "{told}");
+        if part == "/checkpoint/" {
+            objects.remove(&name).unwrap();
+        }
+        counter.claim.term += 1;
+        counter.count_to(45);
+        assert_eq!(count(&objects, &latest()), Ok(45));
+        assert_eq!(broken(&objects).is_empty(), part != "/log/", "{part}");
+    }
+}
+
+#[test]
+fn a_cluster_without_a_sound_manifest_hides_no_other_and_is_not_passed_over() {
+    for (harm, is_newest) in HARMS
+        .into_iter()
+        .flat_map(|harm| [(harm, false), (harm, true)])
+    {
+        let objects = MemoryObjects::default();
+        Counter::new(&objects, 1, SOON).count_to(25);
+        let mut other = Counter::new(&objects, 1, SOON);
+        other.claim.cluster = ClusterId(8);
+        other.time_ms += u64::from(is_newest) * 100_000;
+        other.count_to(5);
+        harm(&objects, &object(&objects, "/manifest/"));
+        let of = |cluster| {
+            count(
+                &objects,
+                &Wanted {
+                    cluster,
+                    ..latest()
+                },
+            )
+        };
+        assert_eq!(of(Which::Named(ClusterId(7))), Ok(25));
+        assert!(
+            of(Which::Named(ClusterId(8)))
+                .unwrap_err()
+                .contains("can't be restored")
+        );
+        match is_newest {
+            true => assert!(
+                of(Which::Newest)
+                    .unwrap_err()
+                    .contains("--cluster 0000000000000007")
+            ),
+            false => assert_eq!(of(Which::Newest), Ok(25)),
+        }
+        assert_eq!(broken(&objects).lines().count(), 1);
+    }
+}
+
+#[test]
+fn a_gap_in_one_shard_is_told_and_the_half_made_folder_is_used_again() {
+    let objects = MemoryObjects::default();
+    for shard in [0, 1] {
+        Counter::shard(&objects, shard, NEVER).count_to(29);
+    }
+    objects.damage(&piece(&objects, 25), 30);
+    let disk = Arc::new(SimDisk::new());
+    let restore = |wanted: &Wanted| restore(&objects, wanted, disk.clone());
+    let error = restore(&latest()).unwrap_err().to_string();
+    assert!(
+        error.contains("in shard 1 the log from 25 to 25 is missing"),
+        "{error}"
+    );
+    let opened = store::open(
+        disk.clone(),
+        Segments::of(1 << 20),
+        1,
+        Default::default(),
+        1,
+    );
+    assert!(matches!(opened, Err(StoreError::Unfinished)));
+    // Met when the files of the other shard are written already.
+    objects.damage(&object(&objects, "shard-0000/checkpoint/"), 30);
+    assert_eq!(accepting_loss(&latest(), drop, restore).unwrap().index, 24);
+    let findings = crate::offline::verify(disk.as_ref(), 1).unwrap();
+    assert!(
+        findings.iter().all(|finding| finding.state.is_ok()),
+        "{findings:?}"
+    );
+    assert!(
+        restore(&latest())
+            .unwrap_err()
+            .to_string()
+            .contains("holds data already")
+    );
+}
+
+#[test]
+fn what_is_not_reached_is_neither_broken_nor_lost() {
+    let mut objects = Watched::default();
+    for (cluster, end) in [(7, 15), (8, 25)] {
+        let mut counter = Counter::new(&objects, 100, SOON);
+        counter.claim.cluster = ClusterId(cluster);
+        counter.count_to(end);
+    }
+    for part in [
+        "8/shard-0000/manifest",
+        "8/shard-0000/checkpoint",
+        "8/shard-0000/log",
+    ] {
+        objects.withheld = Some(part);
+        let verified = Verified::of(&objects).unwrap();
+        assert!(
+            !verified.not_reached.is_empty()
+                && verified
+                    .findings
+                    .iter()
+                    .all(|finding| finding.state.is_ok()),
+            "{verified:?}"
+        );
+        let of = |cluster| {
+            count(
+                &objects,
+                &Wanted {
+                    cluster,
+                    ..latest()
+                },
+            )
+        };
+        assert!(of(Which::Newest).unwrap_err().ends_with("not now"));
+        assert_eq!(of(Which::Named(ClusterId(7))), Ok(15));
+    }
+}
+
+#[test]
+fn a_restored_cluster_that_is_lost_before_all_shards_are_archived_names_the_one_before() {
+    let objects = MemoryObjects::default();
+    for (cluster, lineage, shard) in [(7, 0, 0), (7, 0, 1), (8, 2, 0)] {
+        let mut counter = Counter::shard(&objects, shard, NEVER);
+        (counter.claim.cluster, counter.claim.lineage) = (ClusterId(cluster), Lineage(lineage));
+        counter.count_to(5);
+    }
+    let error = count(
+        &objects,
+        &Wanted {
+            cluster: Which::Newest,
+            ..latest()
+        },
+    )
+    .unwrap_err();
+    assert!(error.contains("--cluster 0000000000000007"), "{error}");
+}

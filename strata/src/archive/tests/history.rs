@@ -1,0 +1,380 @@
+//! Archives that are written piece by piece: times, joined objects, named restore points.
+
+use super::{back, latest, value};
+use crate::api::KvOp;
+use crate::archive::joined::Joining;
+use crate::archive::layout::Shard;
+use crate::archive::named::{self, NamedPoint};
+use crate::archive::objects::Listed;
+use crate::archive::restore::{Wanted, Which, restore};
+use crate::archive::verify::verify;
+use crate::archive::writer::ArchiveOutcome;
+use crate::archive::{
+    ArchiveError, ArchiveWork, Claim, MemoryObjects, Objects, Order, Result, Writer,
+};
+use crate::checkpoint::Keep;
+use crate::disk::SimDisk;
+use crate::machine::{Command, Machine};
+use crate::offline::Point;
+use crate::types::{ClusterId, Entry, EntryKind, Lineage, Membership, ServerId, SnapshotMeta};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+pub const SOON: Joining = Joining {
+    pieces: 4,
+    per_folder: 3,
+    at_once: 1,
+};
+pub const NEVER: Joining = Joining {
+    pieces: usize::MAX,
+    ..SOON
+};
+
+/// A shard whose key `count` is its index. Each entry is a piece, a second after the last; every tenth from the first on is followed
+/// by a checkpoint.
+pub struct Counter {
+    writer: Writer,
+    machine: Machine,
+    pub claim: Claim,
+    pub time_ms: u64,
+    /// A snapshot is before each piece.
+    is_one_of_two: bool,
+}
+
+impl Counter {
+    pub fn new(objects: &(impl Objects + Clone + 'static), last: usize, joining: Joining) -> Self {
+        let keep = Keep {
+            last,
+            ..Keep::default()
+        };
+        Self {
+            writer: Writer::new(Arc::new(objects.clone()), 0, keep, None, Default::default())
+                .with_joining(joining),
+            machine: Machine::new(),
+            claim: Claim {
+                cluster: ClusterId(7),
+                lineage: Lineage(0),
+                server: ServerId(1),
+                term: 1,
+            },
+            time_ms: time_of(0),
+            is_one_of_two: false,
+        }
+    }
+
+    pub fn shard(objects: &MemoryObjects, shard: u32, joining: Joining) -> Self {
+        let keep = Keep {
+            last: 100,
+            ..Keep::default()
+        };
+        let writer = Writer::new(
+            Arc::new(objects.clone()),
+            shard,
+            keep,
+            None,
+            Default::default(),
+        );
+        Self {
+            writer: writer.with_joining(joining).with_bounds(&["m".into()]),
+            is_one_of_two: true,
+            ..Self::new(objects, 1, joining)
+        }
+    }
+
+    /// False when the archive has failed.
+    fn order(&mut self, work: ArchiveWork) -> bool {
+        let report = self.writer.carry_out(
+            Order {
+                claim: self.claim,
+                work,
+            },
+            self.time_ms,
+        );
+        matches!(
+            report.outcome,
+            ArchiveOutcome::Logged { .. } | ArchiveOutcome::Checkpointed { .. }
+        )
+    }
+
+    fn count(&mut self) -> bool {
+        let (index, term) = (self.machine.applied() + 1, self.claim.term);
+        let op = KvOp::Put {
+            key: "count".into(),
+            value: index.to_string(),
+        };
+        let command = Command {
+            origin: None,
+            session: None,
+            op,
+        };
+        self.machine.apply(index, &command);
+        let snapshot = if self.is_one_of_two { self.time_ms } else { 0 };
+        self.time_ms += 1_000;
+        let entries = vec![Entry {
+            term,
+            index,
+            kind: EntryKind::Command,
+            data: command.encode().into(),
+        }];
+        let meta = SnapshotMeta {
+            index,
+            term,
+            members: Membership::of([ServerId(1)]),
+        };
+        let capture = Box::new(self.machine.capture());
+        self.order(ArchiveWork::Log { entries, snapshot })
+            && (index % 10 != 1
+                || self.order(ArchiveWork::Checkpoint {
+                    meta,
+                    capture,
+                    missing: None,
+                }))
+    }
+
+    pub fn count_to(&mut self, index: u64) {
+        while self.machine.applied() < index {
+            assert!(self.count());
+        }
+    }
+}
+
+/// By a clock that is right.
+pub fn time_of(index: u64) -> u64 {
+    1_000_000 + index * 1_000
+}
+
+pub fn to(point: Point) -> Wanted {
+    Wanted { point, ..latest() }
+}
+
+pub fn count(objects: &dyn Objects, wanted: &Wanted) -> std::result::Result<u64, String> {
+    let (replica, _) = back(objects, wanted)?;
+    Ok(value(&replica, "count").unwrap().parse().unwrap())
+}
+
+pub fn broken(objects: &dyn Objects) -> String {
+    let findings = verify(objects).unwrap().into_iter();
+    findings
+        .filter_map(|finding| finding.state.err())
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// Notes what is read, and how many names are listed.
+#[derive(Clone, Default)]
+pub struct Watched {
+    /// Objects with this in their names are not given.
+    pub withheld: Option<&'static str>,
+    objects: MemoryObjects,
+    read: Arc<Mutex<Vec<String>>>,
+    listed: Arc<Mutex<usize>>,
+}
+
+impl Objects for Watched {
+    fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
+        self.objects.put(name, bytes)
+    }
+
+    fn create(&self, name: &str, bytes: Bytes) -> Result<bool> {
+        self.objects.create(name, bytes)
+    }
+
+    fn read(&self, name: &str) -> Result<Bytes> {
+        self.read.lock().push(name.to_owned());
+        if self.withheld.is_some_and(|part| name.contains(part)) {
+            return Err(ArchiveError::failed(name, "not now"));
+        }
+        self.objects.read(name)
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
+        let listed = self.objects.list(folder)?;
+        *self.listed.lock() += listed.len();
+        Ok(listed)
+    }
+
+    fn folders(&self, folder: &str) -> Result<Vec<String>> {
+        self.objects.folders(folder)
+    }
+
+    fn remove(&self, name: &str) -> Result<()> {
+        self.objects.remove(name)
+    }
+}
+
+#[test]
+fn a_time_that_goes_back_counts_as_the_latest_before_it() {
+    for joining in [NEVER, SOON] {
+        for (behind, term) in [(0, 1), (5, 2), (30, 2), (120, 2), (5, 1), (30, 1)] {
+            let objects = MemoryObjects::default();
+            let mut counter = Counter::new(&objects, 100, joining);
+            counter.count_to(28);
+            counter.claim.term = term;
+            counter.time_ms -= behind * 1_000;
+            counter.count_to(79);
+            for second in [1, 10, 11, 12, 21, 26, 27, 28, 31, 47, 84] {
+                let expected = if second < 28 {
+                    second
+                } else {
+                    79.min(second + behind)
+                };
+                let found = count(&objects, &to(Point::Time(time_of(second) + 500)));
+                assert_eq!(
+                    found,
+                    Ok(expected),
+                    "second {second}, {behind} s behind, {joining:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn nothing_is_fetched_beyond_the_piece_that_is_late() {
+    let watched = Watched::default();
+    Counter::new(&watched, 100, NEVER).count_to(79);
+    assert_eq!(count(&watched, &to(Point::Time(time_of(12)))), Ok(12));
+    let read = watched.read.lock();
+    let last = read
+        .iter()
+        .filter(|name| name.contains("/log/"))
+        .max()
+        .unwrap();
+    assert!(last.ends_with("013.0000000001"), "{last}");
+}
+
+#[test]
+fn a_restored_cluster_is_the_newest_whatever_its_clock_says() {
+    let objects = MemoryObjects::default();
+    Counter::new(&objects, 1, SOON).count_to(50);
+    let mut restored = Counter::new(&objects, 1, SOON);
+    (restored.claim.cluster, restored.claim.lineage) = (ClusterId(3), Lineage(2));
+    restored.count_to(15);
+    assert_eq!(
+        count(
+            &objects,
+            &Wanted {
+                cluster: Which::Newest,
+                ..latest()
+            }
+        ),
+        Ok(15)
+    );
+}
+
+#[test]
+fn a_server_that_joined_under_an_earlier_version_archives_too() {
+    let objects = MemoryObjects::default();
+    let mut counter = Counter::new(&objects, 1, SOON);
+    counter.claim.lineage = Lineage(u64::MAX);
+    counter.count_to(15);
+    (counter.claim.lineage, counter.claim.term) = (Lineage(0), 2);
+    counter.count_to(25);
+    assert_eq!(count(&objects, &latest()), Ok(25));
+}
+
+#[test]
+fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
+    let watched = Watched::default();
+    let mut counter = Counter::new(&watched, 40, SOON);
+    counter.count_to(600);
+    *watched.listed.lock() = 0;
+    counter.count_to(601);
+    let listed = *watched.listed.lock();
+    assert!(
+        listed < 40 + 60,
+        "{listed} names, for 40 checkpoints and 400 pieces"
+    );
+    let shard = Shard::of(ClusterId(7), 0);
+    assert!(watched.list(&shard.log()).unwrap().len() < 2 * SOON.pieces);
+    assert!(
+        watched.folders(&shard.joined()).unwrap().len() < 40,
+        "old ones go"
+    );
+    for index in (220..=601).step_by(23) {
+        assert_eq!(count(&watched, &to(Point::Index(index))), Ok(index));
+    }
+    assert_eq!(broken(&watched), "");
+}
+
+#[test]
+fn wherever_joining_breaks_off_nothing_is_lost() {
+    for changes in 3..20 {
+        let objects = MemoryObjects::default();
+        let mut counter = Counter::new(&objects, 100, SOON);
+        counter.count_to(20);
+        objects.cut_off_after(changes);
+        counter.count_to(21);
+        objects.cut_off(false);
+        for end in [21, 35] {
+            counter.count_to(end);
+            assert_eq!(broken(&objects), "", "{changes}");
+            for index in [10, 13, 16, 20] {
+                assert_eq!(
+                    count(&objects, &to(Point::Time(time_of(index)))),
+                    Ok(index),
+                    "{changes}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn snapshots_are_found_within_joined_objects_and_can_be_named() {
+    let objects = MemoryObjects::default();
+    Counter::shard(&objects, 0, SOON).count_to(65);
+    Counter::shard(&objects, 1, Joining { pieces: 3, ..SOON }).count_to(35);
+    for second in 1..40 {
+        let wanted = to(Point::Time(time_of(second) + 500));
+        let (point, _) = named::keep(&objects, &format!("at{second}"), &wanted, 0).unwrap();
+        let direct = restore(&objects, &wanted, Arc::new(SimDisk::new())).unwrap();
+        let kept = restore(
+            &point.archive(&objects),
+            &point.wanted(&objects).unwrap(),
+            Arc::new(SimDisk::new()),
+        );
+        assert_eq!(
+            [direct.index, direct.other_shards[0].index],
+            [second.min(34); 2]
+        );
+        assert_eq!(kept.unwrap(), direct);
+    }
+    assert_eq!(broken(&objects), "");
+}
+
+#[test]
+fn a_named_point_outlasts_retention_until_it_is_released() {
+    let objects = MemoryObjects::default();
+    let mut counter = Counter::new(&objects, 1, SOON);
+    counter.count_to(15);
+    let keep = |name| named::keep(&objects, name, &latest(), 0).map_err(|error| error.to_string());
+    keep("v1.2").unwrap();
+    assert!(keep("v1.2").unwrap_err().contains("already"));
+    for name in ["", "..", "a/b", "a b"] {
+        assert!(keep(name).unwrap_err().contains("a name has"));
+    }
+    counter.count_to(200);
+    assert!(
+        count(&objects, &to(Point::Index(15)))
+            .unwrap_err()
+            .contains("nothing as old")
+    );
+    let point = NamedPoint::read(&objects, "v1.2").unwrap();
+    assert_eq!(
+        count(&point.archive(&objects), &point.wanted(&objects).unwrap()),
+        Ok(15)
+    );
+
+    let last = objects
+        .names()
+        .into_iter()
+        .rfind(|name| name.contains("/log/"));
+    objects.remove(&last.unwrap()).unwrap();
+    assert!(broken(&objects).contains("15 can't be reached"));
+    let unknown = named::release(&objects, "v1").unwrap_err().to_string();
+    assert!(unknown.contains("there is: v1.2"), "{unknown}");
+    named::release(&objects, "v1.2").unwrap();
+    assert!(!objects.names().iter().any(|name| name.starts_with("kept")));
+}

@@ -1,0 +1,52 @@
+//! A folder that a restore has begun and not finished has the file `RESTORING`. No server starts on it, and the next restore begins
+//! anew there.
+
+use super::owner;
+use crate::checkpoint::{self, CheckpointError, io_error};
+use crate::disk::Disk;
+use crate::log;
+use crate::shards::folder;
+use std::io;
+
+pub const NAME: &str = "RESTORING";
+
+pub fn is_marked(disk: &dyn Disk) -> bool {
+    let files = disk.list("").unwrap_or_default();
+    let has = |name| files.iter().any(|file| file == name);
+    has(NAME) && !has(checkpoint::MANIFEST) && !has(owner::NAME)
+}
+
+/// Marks a folder that holds no data, or removes what an earlier restore left in it.
+pub fn begin(disk: &dyn Disk) -> Result<(), CheckpointError> {
+    let begun = match is_marked(disk) {
+        true => clear(disk),
+        false => disk.create(NAME).and_then(|_| disk.sync_folder("")),
+    };
+    begun.map_err(io_error(NAME))
+}
+
+pub fn end(disk: &dyn Disk) -> Result<(), CheckpointError> {
+    let ended = disk.remove(NAME).and_then(|()| disk.sync_folder(""));
+    ended.map_err(io_error(NAME))
+}
+
+fn clear(disk: &dyn Disk) -> io::Result<()> {
+    for shard in folder::read(disk).map_err(io::Error::other)?.all() {
+        let part = folder::look_at_shard(disk, shard);
+        remove(&part, "", |file| file == checkpoint::MANIFEST)?;
+        remove(&part, checkpoint::FOLDER, |_| true)?;
+    }
+    remove(disk, log::FOLDER, |_| true)?;
+    remove(disk, "", |file| [log::REACH, folder::NAME].contains(&file))
+}
+
+fn remove(disk: &dyn Disk, folder: &str, goes: impl Fn(&str) -> bool) -> io::Result<()> {
+    let files = match disk.list(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        files => files?,
+    };
+    for file in files.iter().filter(|file| goes(file)) {
+        disk.remove(format!("{folder}/{file}").trim_start_matches('/'))?;
+    }
+    disk.sync_folder(folder)
+}
