@@ -1,0 +1,446 @@
+//! Real servers that are lost as a whole and come back from their archive, also where the operator errs.
+
+mod hdfs;
+mod servers;
+
+use cluster::archive::place::Place;
+use hdfs::Hdfs;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+use servers::{Server, free_address, strata, until};
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Says that a test is left out; fails where nothing may be missing.
+fn skip(needs: &str) {
+    println!("skipped: it needs {needs}");
+    assert_ne!(
+        std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref(),
+        Ok("all"),
+        "{needs}"
+    );
+}
+
+/// All that it says, if it ends with this code.
+fn run(code: i32, command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {said}");
+    said
+}
+
+/// Machines, which are lost with this value.
+struct Site {
+    running: BTreeMap<u64, Server>,
+    url: String,
+    peers: Vec<SocketAddr>,
+    dir: tempfile::TempDir,
+}
+
+impl Site {
+    fn new(url: &str, machines: usize) -> Self {
+        Self {
+            running: BTreeMap::new(),
+            url: url.to_owned(),
+            peers: (0..machines).map(|_| free_address()).collect(),
+            dir: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    /// New machines, after a cluster of three was lost that had archived the key `old`.
+    fn after_loss(url: &str) -> Self {
+        let mut lost = Self::new(url, 3);
+        lost.start(&[1, 2], &[]);
+        lost.put_durably("old");
+        Self::new(url, 3)
+    }
+
+    fn data(&self, id: u64) -> PathBuf {
+        self.dir.path().join(format!("n{id}"))
+    }
+
+    fn restore(&self, code: i32, id: u64, flags: &[&str]) -> String {
+        run(
+            code,
+            strata(&["restore", "--from", &self.url])
+                .args(flags)
+                .arg("--out")
+                .arg(self.data(id)),
+        )
+    }
+
+    fn start(&mut self, ids: &[u64], flags: &[&str]) {
+        let often = [
+            "--archive",
+            &self.url,
+            "--archive-every",
+            "100ms",
+            "--archive-checkpoint-every",
+            "2s",
+        ];
+        for &id in ids {
+            let server =
+                Server::start_with(id, &self.data(id), &self.peers, &[&often, flags].concat());
+            self.running.insert(id, server);
+        }
+    }
+
+    /// The one with the lowest number.
+    fn any(&self) -> &Server {
+        self.running.values().next().unwrap()
+    }
+
+    fn put(&self, key: &str) -> u64 {
+        let answer = self.any().insist(
+            "POST /v1/kv",
+            json!({"op": "put", "key": key, "value": "kept"}),
+        );
+        answer["index"].as_u64().unwrap()
+    }
+
+    fn put_durably(&self, key: &str) -> u64 {
+        let index = self.put(key);
+        self.any()
+            .insist("POST /admin/durable", json!({"index": index}));
+        index
+    }
+
+    fn ask_leader(&self, head: &str, body: Value) {
+        until(&body.to_string(), || {
+            self.running
+                .values()
+                .find_map(|server| server.ask(head, &body.to_string()))
+        });
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Way {
+    One,
+    Late,
+    Replaced,
+    Three,
+    Five,
+}
+
+const WAYS: [Way; 5] = [Way::One, Way::Late, Way::Replaced, Way::Three, Way::Five];
+
+/// Server 3 leads in the end; where one comes without data, it is that one.
+fn come_back(url: &str, way: Way) -> Site {
+    let (servers, restored): (_, &[u64]) = match way {
+        Way::One => ("1", &[1]),
+        Way::Late => ("1,2,3", &[1, 2]),
+        Way::Replaced => ("1,2,4", &[1, 2, 4]),
+        Way::Three => ("1,2,3", &[1, 2, 3]),
+        Way::Five => ("1,2,3,4,5", &[1, 2, 3, 4, 5]),
+    };
+    let mut site = Site::new(url, 5);
+    for &id in restored {
+        site.restore(0, id, &["--cluster", "newest", "--servers", servers]);
+    }
+    site.start(restored, &[]);
+    site.put_durably("back");
+    let (empty, changes): (&[u64], _) = match way {
+        Way::One => (
+            &[2, 3],
+            vec![json!({"add": {"id": 2}}), json!({"add": {"id": 3}})],
+        ),
+        Way::Late => (&[3], vec![]),
+        Way::Replaced => (&[3], vec![json!({"replace": {"remove": 4, "add": 3}})]),
+        Way::Three | Way::Five => (&[], vec![]),
+    };
+    site.start(empty, &["--join"]);
+    for change in changes {
+        site.ask_leader("POST /admin/members", change);
+    }
+    site.ask_leader("POST /admin/transfer", json!({"to": 3}));
+    site
+}
+
+/// `mishap` comes in the middle, while servers archive.
+fn lose_again_and_again(url: &str, rounds: usize, mut mishap: impl FnMut()) {
+    let seed = std::env::var("STRATA_LOSS_SEED").map_or(1, |seed| seed.parse().unwrap());
+    println!("STRATA_LOSS_SEED={seed} repeats it");
+    let mut rng = Pcg64Mcg::seed_from_u64(seed);
+    let mut ways: Vec<Way> = WAYS.into_iter().cycle().take(rounds).collect();
+    ways.shuffle(&mut rng);
+    let mut site = Site::new(url, 3);
+    site.start(&[1, 2, 3], &[]);
+    let mut written = BTreeMap::new();
+    for (round, way) in ways.into_iter().enumerate() {
+        let (waited_for, mut archived) = (rng.next_u64() % 20, 0);
+        for number in 0..=waited_for + rng.next_u64() % 20 {
+            let key = format!("{round}-{number}");
+            if number != waited_for {
+                written.insert(site.put(&key), key);
+                continue;
+            }
+            if round == rounds / 2 {
+                mishap();
+            }
+            archived = site.put_durably(&key);
+            written.insert(archived, key);
+        }
+        let said = site
+            .running
+            .values()
+            .filter_map(|server| server.status()["archive"]["index"].as_u64());
+        let archived = said.fold(archived, u64::max);
+        drop(site);
+        site = come_back(url, way);
+        let found = site.running[&3].insist("POST /v1/scan", json!({"from": "", "limit": 1_000}));
+        let acknowledged = written.len();
+        written.retain(|index, key| {
+            let is_back = found["entries"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|entry| entry["key"] == **key);
+            assert!(
+                is_back || *index > archived,
+                "round {round}, {way:?}: {key} is lost"
+            );
+            is_back
+        });
+        println!(
+            "round {round}, {way:?}: {} of {acknowledged} are back",
+            written.len()
+        );
+    }
+    site.put_durably("last");
+    run(0, &mut strata(&["archive", "verify", url]));
+}
+
+fn folder() -> (tempfile::TempDir, String) {
+    let dir = tempfile::tempdir().unwrap();
+    let url = dir.path().join("archive").display().to_string();
+    (dir, url)
+}
+
+#[test]
+fn a_cluster_is_lost_and_comes_back_ten_times() {
+    let (_dir, url) = folder();
+    lose_again_and_again(&url, 10, || ());
+}
+
+fn lose_with_hdfs(rounds: usize) {
+    let Some(mut hdfs) = Hdfs::start() else {
+        return;
+    };
+    let url = hdfs.url.clone();
+    lose_again_and_again(&url, rounds, || {
+        hdfs.order("stop a data node");
+        hdfs.order("fail over");
+    });
+    run(
+        0,
+        &mut strata(&["archive", "keep", &url, "a", "--cluster", "newest"]),
+    );
+    run(0, &mut strata(&["archive", "release", &url, "a"]));
+    let objects = Place::parse(&url, &|_| Some("strata".into()))
+        .unwrap()
+        .open(false)
+        .unwrap();
+    assert_eq!(objects.folders("kept").unwrap(), [""; 0]);
+    // More than the least block, in the place of another object.
+    for byte in [1, 2] {
+        objects.put("large", vec![byte; 3_000_000].into()).unwrap();
+    }
+    assert!(!objects.create("large", "another".into()).unwrap());
+    assert!(objects.read("large").unwrap() == vec![2; 3_000_000]);
+}
+
+#[test]
+fn it_comes_back_twice_from_hdfs_that_loses_a_data_node_and_fails_over() {
+    lose_with_hdfs(2);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn it_comes_back_ten_times_from_hdfs_that_loses_a_data_node_and_fails_over() {
+    lose_with_hdfs(10);
+}
+
+#[test]
+fn a_folder_that_is_restored_late_is_refused_by_restore_and_by_servers() {
+    let (_dir, url) = folder();
+    let mut site = Site::after_loss(&url);
+    site.restore(0, 1, &[]);
+    site.restore(0, 2, &[]);
+    site.start(&[1, 2], &[]);
+    site.put_durably("new");
+    let cluster = site.any().cluster();
+    for (code, which) in [(1, "newest"), (0, &cluster)] {
+        assert!(!site.data(3).exists());
+        let said = site.restore(code, 3, &["--cluster", which]);
+        assert!(
+            said.contains(&format!("cluster {cluster} is running")) && said.contains("--join"),
+            "{said}"
+        );
+    }
+    site.put("newer");
+    site.running.clear();
+    site.start(&[3, 1, 2], &[]);
+    site.running[&3].says(&format!("(restored, cluster {cluster})"));
+    for id in [1, 2] {
+        site.running[&id].says("refused n3: its folder is of lineage");
+        assert!(site.running[&id].get("newer").is_some());
+    }
+    assert_eq!(site.running[&3].status()["leader"], Value::Null);
+}
+
+#[test]
+fn servers_that_began_empty_or_were_restored_for_other_members_refuse_a_restored_one() {
+    for is_empty in [true, false] {
+        let (_dir, url) = folder();
+        let mut site = Site::after_loss(&url);
+        site.restore(0, 1, &[]);
+        for id in [2, 3].into_iter().filter(|_| !is_empty) {
+            site.restore(0, id, &["--servers", "2,3"]);
+        }
+        site.start(&[2, 3], &[]);
+        site.put("new");
+        site.start(&[1], &[]);
+        for id in [2, 3] {
+            site.running[&id].says("refused n1: its folder is of lineage");
+            site.any().says(&format!("refused n{id}"));
+            assert!(site.running[&id].get("new").is_some());
+        }
+        assert_eq!(site.any().status()["keys"], 1);
+    }
+}
+
+#[test]
+fn an_archive_that_fails_is_in_the_log_and_nothing_is_durable_meanwhile() {
+    let (_dir, url) = folder();
+    let mut site = Site::new(&url, 1);
+    site.start(&[1], &[]);
+    site.put_durably("first");
+    let cluster = site.any().cluster();
+    site.running.clear();
+    let (there, away) = (Path::new(&url).join(cluster), site.data(9));
+    fs::rename(&there, &away).unwrap();
+    fs::write(&there, "no folder").unwrap();
+    site.start(&[1], &[]);
+    let asked = json!({"index": site.put("second"), "timeout_ms": 300});
+    site.any().says("the archive is failing");
+    assert_eq!(
+        site.any().ask("POST /admin/durable", &asked.to_string()),
+        None
+    );
+    fs::remove_file(&there).unwrap();
+    site.any().says("the archive works again");
+    site.any().insist("POST /admin/durable", asked);
+}
+
+#[test]
+fn hdfs_that_does_not_answer_is_not_reached_and_a_missing_user_is_told() {
+    let url = format!("webhdfs://{}/strata", free_address());
+    assert!(run(2, &mut strata(&["archive", "verify", &url])).contains("not reached"));
+    let (site, client) = (Site::new(&url, 1), free_address());
+    let mut serve = servers::serve(1, &site.data(1), client, &site.peers);
+    serve
+        .args(["--archive", &url])
+        .env_remove("HADOOP_USER_NAME");
+    Server::spawn(&mut serve, &site.data(1), client).says("HADOOP_USER_NAME is not set");
+}
+
+#[test]
+fn a_snapshot_that_was_waited_for_comes_back() {
+    let (_dir, url) = folder();
+    let flags = ["--shards", "2", "--snapshot-every", "1h"];
+    let mut site = Site::new(&url, 1);
+    site.start(&[1], &flags);
+    site.any()
+        .insist("POST /admin/durable", json!({"snapshot": 1}));
+    site.put("0");
+    site.put("z");
+    let taken = until("a snapshot", || site.any().ask("POST /admin/snapshot", ""));
+    site.any()
+        .insist("POST /admin/durable", serde_json::from_str(&taken).unwrap());
+    site = Site::new(&url, 1);
+    assert!(
+        site.restore(0, 1, &["--at", "2999-01-01 00:00:00"])
+            .contains("is taken as UTC")
+    );
+    site.start(&[1], &flags);
+    assert!(site.any().get("0").is_some() && site.any().get("z").is_some());
+}
+
+#[test]
+fn the_commands_of_the_manual_work_as_they_stand() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        return skip("curl");
+    }
+    let page = include_str!("../../docs/strata/archive.md");
+    let blocks = page
+        .split("```sh\n")
+        .skip(1)
+        .map(|rest| rest.split("```").next().unwrap().trim());
+    let blocks: Vec<&str> = blocks.collect();
+    let [look, restore, serve, check, join, verify, name, wait] = blocks[..] else {
+        panic!("each block of the page is to be run here: {blocks:?}");
+    };
+    let (_dir, url) = folder();
+    let site = Site::after_loss(&url);
+    let [clients, peers] = [(); 2].map(|()| [(); 5].map(|()| free_address()));
+    let programs = Path::new(env!("CARGO_BIN_EXE_strata")).parent().unwrap();
+    let on = |id: usize, block: &str| {
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-ec", block])
+            .env_clear()
+            .env("DATA", site.data(id as u64))
+            .envs([
+                (
+                    "PATH",
+                    format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()),
+                ),
+                ("URL", url.clone()),
+                ("CLIENT", clients[id].to_string()),
+                (
+                    "PEERS",
+                    format!("1={},2={},3={}", peers[1], peers[2], peers[3]),
+                ),
+            ]);
+        shell
+    };
+    // Each machine has its own number and addresses in the place of the example's.
+    let start = |id: usize, block: &str| {
+        let mut words: Vec<String> = block.split(' ').map(str::to_owned).collect();
+        for (flag, own) in [
+            ("--id", id.to_string()),
+            ("--client-listen", clients[id].to_string()),
+            ("--peer-listen", peers[id].to_string()),
+        ] {
+            let at = words.iter().position(|word| word == flag).unwrap();
+            words[at + 1] = own;
+        }
+        Server::spawn(
+            &mut on(id, &format!("exec {}", words.join(" "))),
+            &site.data(id as u64),
+            clients[id],
+        )
+    };
+    assert!(run(0, &mut on(1, look)).starts_with("cluster "));
+    let said = [1, 2].map(|id| run(0, &mut on(id, restore)));
+    assert_eq!(said[0].lines().next(), said[1].lines().next());
+    let servers = [start(1, serve), start(2, serve)];
+    assert!(servers.iter().all(|server| server.get("old").is_some()));
+    until("one leads and archives", || {
+        let mut statuses = (1..=2).map(|id| run(0, &mut on(id, check)));
+        statuses.find(|status| {
+            status.contains(r#""role":"leader""#) && status.contains(r#""state":"archiving""#)
+        })
+    });
+    let late = start(3, join);
+    assert!(late.get("old").is_some());
+    assert!(run(0, &mut on(3, wait)).starts_with(r#"{"index":"#));
+    assert!(run(0, &mut on(1, verify)).starts_with("ok"));
+    assert!(run(0, &mut on(4, name)).contains("restored index"));
+}

@@ -1,0 +1,88 @@
+//! A real HDFS in one Java process: see `Hdfs.java`.
+
+use crate::servers::free_address;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+const PATIENCE: Duration = Duration::from_secs(600);
+
+pub struct Hdfs {
+    pub url: String,
+    child: Child,
+    orders: usize,
+    dir: tempfile::TempDir,
+}
+
+impl Hdfs {
+    /// `None`: it is not installed, which was said.
+    pub fn start() -> Option<Self> {
+        let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let jars = here.join("../target/hdfs");
+        if !jars.is_dir() {
+            crate::skip(
+                "Java 17, and Hadoop in target/hdfs (.ci/packages gets it with Maven). strata itself needs neither",
+            );
+            return None;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let addresses = [(); 4].map(|()| free_address());
+        let said = File::create(dir.path().join("said")).unwrap();
+        let child = Command::new("java")
+            .args([
+                "-Xmx512m",
+                "-XX:+UseSerialGC",
+                "-XX:TieredStopAtLevel=1",
+                "-XX:-UsePerfData",
+                "-Djava.io.tmpdir=.",
+                "-cp",
+            ])
+            .args([jars.join("*"), here.join("tests/hdfs/Hdfs.java")])
+            .args(addresses.map(|address| address.port().to_string()))
+            .env("HADOOP_USER_NAME", "strata")
+            .current_dir(&dir)
+            .stdin(Stdio::piped())
+            .stdout(said.try_clone().unwrap())
+            .stderr(said)
+            .spawn()
+            .expect("java");
+        let url = format!("webhdfs://{},{}/backup/strata", addresses[1], addresses[3]);
+        let mut hdfs = Self {
+            url,
+            child,
+            orders: 0,
+            dir,
+        };
+        hdfs.await_ready();
+        Some(hdfs)
+    }
+
+    pub fn order(&mut self, order: &str) {
+        writeln!(self.child.stdin.as_ref().unwrap(), "{order}").unwrap();
+        self.orders += 1;
+        self.await_ready();
+    }
+
+    fn await_ready(&mut self) {
+        let end = Instant::now() + PATIENCE;
+        loop {
+            let runs = self.child.try_wait().unwrap().is_none();
+            let said = fs::read_to_string(self.dir.path().join("said")).unwrap();
+            if said.lines().filter(|line| *line == "ready").count() > self.orders {
+                return;
+            }
+            assert!(runs && Instant::now() < end, "HDFS is not ready:\n{said}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+}
+
+impl Drop for Hdfs {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
