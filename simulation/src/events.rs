@@ -20,7 +20,7 @@ pub enum Event {
         from: ServerId,
         to: ServerId,
         shard: ShardId,
-        message: Message,
+        message: Box<Message>,
         standing: Standing,
         link: (u64, u64),
     },
@@ -106,7 +106,7 @@ impl World {
                         Input::Introduced {
                             from,
                             standing,
-                            message,
+                            message: *message,
                         },
                     )?;
                 }

@@ -287,7 +287,7 @@ impl World {
                     from,
                     to,
                     shard,
-                    message: message.clone(),
+                    message: Box::new(message.clone()),
                     standing,
                     link,
                 },

@@ -99,7 +99,7 @@ pub struct Settings {
 impl ArchiveError {
     fn failed(object: &str, why: impl ToString) -> Self {
         Self::Failed {
-            object: object.to_owned(),
+            object: if object.is_empty() { "/" } else { object }.to_owned(),
             why: why.to_string(),
         }
     }

@@ -264,7 +264,7 @@ impl Writer {
         let before = manifest.files.len();
         manifest.forget(shard, |name| !there.contains(&name[folder.len() + 1..]));
         if let lost @ 1.. = before - manifest.files.len() {
-            tracing::warn!("{lost} restore points of the archive lack a part, and are given up");
+            tracing::warn!("{lost} restore points of the archive lack a part");
         }
         Ok(parts)
     }
@@ -324,7 +324,15 @@ impl Writer {
         let Some((_, mut before)) = self.known.take() else {
             return Err(ArchiveError::Refused("the archive was not opened".into()));
         };
+        let files = before.files.len();
         let parts = self.list_parts(shard, &mut before)?;
+        if before.files.len() < files {
+            // All may be back later, as with a folder that is not mounted. The next try goes by the manifest that is there then.
+            return Err(ArchiveError::failed(
+                &shard.checkpoints(),
+                "objects are gone",
+            ));
+        }
         let index = meta.index;
         if index <= before.tip() {
             // An earlier leader had come as far.

@@ -235,3 +235,21 @@ fn a_restored_cluster_that_is_lost_before_all_shards_are_archived_names_the_one_
     .unwrap_err();
     assert!(error.contains("--cluster 0000000000000007"), "{error}");
 }
+
+#[test]
+fn storage_that_seems_empty_for_a_while_loses_no_restore_point() {
+    let objects = MemoryObjects::default();
+    let mut counter = Counter::new(&objects, 100, NEVER);
+    counter.count_to(30);
+    for seen in [MemoryObjects::default(), objects.copy()] {
+        for name in objects.names() {
+            objects.remove(&name).unwrap();
+        }
+        for name in seen.names() {
+            objects.put(&name, seen.read(&name).unwrap()).unwrap();
+        }
+        assert_eq!((0..20).filter(|_| !counter.count()).count(), 1, "failures");
+    }
+    assert_eq!(count(&objects, &latest()), Ok(70));
+    assert_eq!(count(&objects, &to(Point::Index(15))), Ok(15));
+}

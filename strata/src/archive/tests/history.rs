@@ -97,7 +97,7 @@ impl Counter {
         )
     }
 
-    fn count(&mut self) -> bool {
+    pub fn count(&mut self) -> bool {
         let (index, term) = (self.machine.applied() + 1, self.claim.term);
         let op = KvOp::Put {
             key: "count".into(),
