@@ -5,12 +5,13 @@
 //! or set, or several accounts. So an invocation may be changed by its completion. Until then it stands as
 //! the read of a single value. What was written may also be known with the answer only, as where the client chose it.
 
-use super::NilReads;
 use super::datum::Datum;
 use super::line::{Line, Misfit, Who, unknown_kind};
 use super::operations::{self, is_steps, keyed, needs_value, operation, result};
+use super::times::Times;
+use super::{Format, ReadError, reads};
+use crate::findings::registers::written;
 use crate::history::jsonl::SINGLE_KEY;
-use crate::history::order::Times;
 use crate::history::structure::{ByProcess, StructureError, on_key};
 use crate::history::unread::{self, Unread};
 use crate::history::{Header, NemesisEvent};
@@ -24,9 +25,9 @@ const SUCCESSORS: u64 = 1_000_000;
 
 pub struct Assembler {
     history: History,
-    nil_reads: NilReads,
-    /// The file is of our own format: a completion repeats what was invoked, a process ends with its crash, and an event
-    /// without a time has that of the one before.
+    kinds: reads::Kinds,
+    /// The file is JSON, as our own: a completion repeats what was invoked, locks have owners, and an event without a
+    /// time has that of the one before.
     exact: bool,
     clients: ByProcess<Client>,
     next_index: u64,
@@ -56,16 +57,16 @@ struct Open {
 }
 
 impl Assembler {
-    pub fn new(nil_reads: NilReads, exact: bool) -> Self {
+    pub fn new(format: Format) -> Self {
         Self {
             history: History::default(),
-            nil_reads,
-            exact,
+            kinds: reads::Kinds::default(),
+            exact: format == Format::Jsonl,
             clients: ByProcess::default(),
             next_index: 0,
             index: None,
             next_successor: SUCCESSORS,
-            times: Times::default(),
+            times: Times::new(format == Format::PorcupineLog),
             unread: Unread::default(),
         }
     }
@@ -73,7 +74,22 @@ impl Assembler {
     /// The history, and what of it was not understood.
     pub fn finish(mut self, truncated: bool) -> (History, Vec<String>) {
         self.history.truncated = truncated;
-        (self.history, self.unread.notes())
+        reads::settle(&mut self.history, self.kinds);
+        let mut notes = self.unread.notes();
+        notes.extend(self.times.note());
+        (self.history, notes)
+    }
+
+    /// In the end: refuses logs that were joined one after the other.
+    pub fn in_order(&self, file: &str) -> Result<(), ReadError> {
+        self.times.joint().map_or(Ok(()), |backwards| {
+            Err(ReadError::Line {
+                file: file.to_owned(),
+                line: backwards.line,
+                column: 1,
+                problem: backwards.to_string(),
+            })
+        })
     }
 
     /// Whether there was no event yet.
@@ -107,17 +123,9 @@ impl Assembler {
             ));
         }
         self.index = line.index.or(self.index);
-        let untimed = || {
-            let step = if self.exact { 0 } else { UNTIMED_STEP };
-            self.times.latest().saturating_add(step)
-        };
-        let mut time = line.time.unwrap_or_else(untimed);
-        if line.index.is_some() {
-            // Where events are numbered their order is certain: clients take the time before they get to write.
-            time = time.max(self.times.latest());
-        }
+        let step = if self.exact { 0 } else { UNTIMED_STEP };
         self.times
-            .take(time)
+            .take(line, number, step)
             .map_err(|error| Misfit::new("time", error.to_string()))?;
         self.unread.fields(&line.unknown, number);
         self.next_index = index;
@@ -223,8 +231,8 @@ impl Assembler {
         let name = client.name;
         if line.kind == "info" {
             client.crashed = true;
-            // Elsewhere whoever goes on under this number is a new process.
-            client.open = self.exact.then_some(open);
+            // In files of other tools whoever goes on under this number is a new process.
+            client.open = self.history.header.is_some().then_some(open);
         }
         let invocation = &self.history.events[open.event];
         let key = line.key.map(operations::key).transpose()?;
@@ -280,7 +288,9 @@ impl Assembler {
         let (op, ret) = result(op, value, self.exact)?;
         let invoked = &mut self.history.events[open.event].op;
         if *invoked != op {
-            if self.exact && !matches!(invoked, Op::Read { .. }) {
+            if let Op::Read { key } = invoked {
+                self.kinds.insert(key.clone(), op.clone());
+            } else if self.exact && (self.history.header.is_some() || !writes_nil(invoked)) {
                 let (process, f) = (process.0, open.f);
                 let problem = format!(
                     "process {process} completes its {f} with another value than it invoked"
@@ -289,14 +299,7 @@ impl Assembler {
             }
             invoked.clone_from(&op);
         }
-        let is_nothing = self.nil_reads == NilReads::Unknown
-            && matches!(op, Op::Read { .. })
-            && ret == Ret::Value(Value::Nil);
-        let phase = match is_nothing {
-            true => Phase::Fail(Reason::new("nil: nothing is known of it")),
-            false => Phase::Ok(ret),
-        };
-        Ok((op, phase))
+        Ok((op, Phase::Ok(ret)))
     }
 
     /// A drain takes until there is nothing left: it is a dequeue that found the queue empty, and as many
@@ -354,6 +357,14 @@ impl Assembler {
                 return name;
             }
         }
+    }
+}
+
+/// Whether an invocation leaves open what it writes.
+fn writes_nil(op: &Op) -> bool {
+    match op {
+        Op::Enqueue { value, .. } | Op::Push { value, .. } => *value == Value::Nil,
+        op => written(op).iter().any(|(_, value)| **value == Value::Nil),
     }
 }
 

@@ -16,7 +16,17 @@ pub fn read(
     empty_is_nil: bool,
     assembler: &mut Assembler,
 ) -> Result<bool, ReadError> {
-    let mut source = Source::new(input, file);
+    let truncated = take_all(Source::new(input, file), notation, empty_is_nil, assembler)?;
+    assembler.in_order(file)?;
+    Ok(truncated)
+}
+
+fn take_all(
+    mut source: Source<'_>,
+    notation: Notation,
+    empty_is_nil: bool,
+    assembler: &mut Assembler,
+) -> Result<bool, ReadError> {
     let mut tape = Tape::new(notation);
     let mut one_a_line = notation == Notation::Json && !source.begins_with_a_list();
     if !one_a_line {

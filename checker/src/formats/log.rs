@@ -1,10 +1,11 @@
-//! The log of a Jepsen run, as Porcupine and others take it: of all its lines, those in which `jepsen.util`
-//! tells of an operation. Jepsen writes them as the last of these today, with tabs, and wrote them as the others.
+//! The log of a Jepsen run, as Porcupine and others take it: of all its lines, those in which `jepsen.util` or
+//! `jepsen.print` tells of an operation. `history.txt` has the same lines without anything before the process.
 //!
 //! ```text
 //! INFO  jepsen.util - 2 :invoke :write 4
 //! INFO  jepsen.util - 3 :info :cas :timed-out
 //! 2024-01-01 10:00:00,123{GMT} INFO [jepsen worker 2] jepsen.util: 2 :ok :write 4
+//! INFO [2024-01-01 10:00:00,123] jepsen worker 2 - jepsen.print 2 :invoke :read nil
 //! ```
 
 mod clock;
@@ -13,25 +14,53 @@ use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
 use super::line::{Line, Who};
 use super::source::{Next, ReadError, Source};
-use clock::Clock;
 use std::io::BufRead;
 
 /// Who tells of operations.
-const TELLER: &str = "jepsen.util";
+const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// Where a line goes on behind `jepsen.util: ` or `jepsen.util - `.
+/// Where a line goes on behind such a logger's name, and behind what some tests put in brackets there.
 fn behind_mark(line: &str) -> Option<usize> {
-    let rest = &line[line.find(TELLER)? + TELLER.len()..];
-    let told = rest.trim_start().strip_prefix([':', '-'])?;
-    // An operation never begins with a dash.
+    let ends = LOGGERS
+        .iter()
+        .filter_map(|name| Some(line.find(name)? + name.len()));
+    let rest = line[ends.min()?..]
+        .strip_prefix([':', '-', ' ', '\t'])?
+        .trim_start();
+    let rest = rest
+        .strip_prefix('-')
+        .or_else(|| rest.strip_prefix(": "))
+        .unwrap_or(rest)
+        .trim_start();
+    let bracketed = rest.strip_prefix('[').and_then(|rest| rest.split_once(']'));
+    let told = bracketed.map_or(rest, |(_, told)| told);
     Some(line.len() - told.trim_start().len())
 }
 
+/// Which word of a text is the type of an event with an operation behind it, as in `:invoke :read`; not within a map.
+fn type_at(text: &str) -> Option<usize> {
+    let words = || {
+        text.split_whitespace()
+            .take_while(|word| !word.contains("{:"))
+    };
+    words().zip(words().skip(1)).position(|(kind, f)| {
+        matches!(kind, ":invoke" | ":ok" | ":fail" | ":info") && f.starts_with(':')
+    })
+}
+
+/// Whether a line is one of `history.txt`.
+fn is_bare(line: &str) -> bool {
+    type_at(line) == Some(1)
+}
+
+const EXAMPLE: &str = "jepsen.util: 0 :invoke :write 4";
+
 /// Whether a text begins like the log of a Jepsen run. Its first operation may come much later.
 pub fn is_log(beginning: &str) -> bool {
-    beginning.lines().any(|line| {
-        behind_mark(line).is_some() || (line.contains("INFO") && line.contains(" jepsen."))
-    })
+    is_bare(beginning)
+        || beginning.lines().any(|line| {
+            behind_mark(line).is_some() || (line.contains("INFO") && line.contains(" jepsen."))
+        })
 }
 
 /// Reads a log to its end; tells whether it ended in the middle of an event, and what else is to be said.
@@ -42,15 +71,23 @@ pub fn read(
 ) -> Result<(bool, Option<String>), ReadError> {
     let mut source = Source::new(input, file);
     let mut tape = Tape::new(Notation::Edn);
-    let mut clock = Clock::default();
+    let mut bare = None;
+    // The first line of another logger that looks like an operation.
+    let mut similar = None;
     let mut told = false;
     loop {
         let found = source.next_line()?;
         if found == Next::End && !told {
-            let note = format!(
-                "none of its {} lines tells of an operation, such as: jepsen.util: 0 :invoke :write 4",
+            let mut note = format!(
+                "none of its {} lines tells of an operation, such as: {EXAMPLE}",
                 source.line()
             );
+            if let Some(line) = similar {
+                note += &format!(
+                    "; line {line} looks like one, but is not from {}",
+                    LOGGERS.join(" or ")
+                );
+            }
             return Ok((false, Some(note)));
         }
         let is_last = found == Next::Last;
@@ -61,14 +98,28 @@ pub fn read(
         let Some(text) = text else {
             return Ok((true, None));
         };
-        let Some(start) = behind_mark(text) else {
+        if text.trim().is_empty() {
+            continue;
+        }
+        let start = bare.get_or_insert_with(|| is_bare(text)).then_some(0);
+        let Some(start) = start.or_else(|| behind_mark(text)) else {
+            similar = similar.or_else(|| type_at(text).map(|_| source.line()));
             continue;
         };
         tape.clear();
         let taken = line(text, start, &mut tape).and_then(|line| {
-            let Some(mut line) = line else { return Ok(()) };
+            let Some(mut line) = line else {
+                // Without it, the rest would be another history.
+                let odd = |_| {
+                    Err((
+                        start,
+                        format!("this looks like an operation, but not as in: {EXAMPLE}"),
+                    ))
+                };
+                return type_at(&text[start..]).map_or(Ok(()), odd);
+            };
             told = true;
-            line.time = clock.time(text).map_err(|error| (0, error.to_string()))?;
+            line.time = clock::time(&text[..start]);
             let taken = assembler.take(&line, source.line());
             taken.map_err(|misfit| (start, misfit.problem))
         });

@@ -9,6 +9,8 @@
 //! | `line` | the fields of an event |
 //! | `operations` | what `f` and `value` mean |
 //! | `assemble` | pairs invocations with completions |
+//! | `times` | whether the order of the lines can be that in time |
+//! | `reads` | what a read without an answer was meant to read |
 //! | `events`, `log`, `sessions` | the formats: events as maps, logs of Jepsen's runs, transactions of sessions |
 //!
 //! A line that makes no sense is an error with its line and column. A file that ends in the middle of an event
@@ -21,8 +23,10 @@ mod events;
 mod line;
 mod log;
 mod operations;
+mod reads;
 mod sessions;
 mod source;
+mod times;
 
 #[cfg(test)]
 mod tests;
@@ -116,7 +120,7 @@ pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading
         Format::JepsenEdn => NilReads::Unknown,
         _ => NilReads::Seen,
     });
-    let mut assembler = Assembler::new(nil_reads, format == Format::Jsonl);
+    let mut assembler = Assembler::new(format);
     let mut events = |notation| {
         let empty_is_nil = format == Format::PorcupineKv;
         events::read(&mut text, file, notation, empty_is_nil, &mut assembler)
@@ -132,6 +136,7 @@ pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading
         }
         Format::PorcupineLog => {
             let (truncated, note) = log::read(&mut text, file, &mut assembler)?;
+            assembler.in_order(file)?;
             let (history, mut notes) = assembler.finish(truncated);
             notes.extend(note);
             (history, notes)
@@ -152,8 +157,11 @@ pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading
     history.truncated |= cut;
     let mut notes = match is_empty {
         true => vec!["the file is empty".to_owned()],
-        false => notes(format, nil_reads, &history),
+        false => notes(format, &history),
     };
+    if nil_reads == NilReads::Unknown {
+        notes.extend(reads::leave_out_nil(&mut history));
+    }
     notes.extend(unread);
     Ok(Reading {
         history,
@@ -163,7 +171,7 @@ pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading
     })
 }
 
-fn notes(format: Format, nil_reads: NilReads, history: &History) -> Vec<String> {
+fn notes(format: Format, history: &History) -> Vec<String> {
     let mut notes = Vec::new();
     if history.sessions_only {
         let header = history.header.as_ref();
@@ -171,9 +179,6 @@ fn notes(format: Format, nil_reads: NilReads, history: &History) -> Vec<String> 
         notes.push(format!(
             "{origin} tells the order within each session only: what rests on real time between sessions means nothing here"
         ));
-    }
-    if format == Format::JepsenEdn && nil_reads == NilReads::Unknown {
-        notes.push("a read of nil counts as a read of nothing known, as in Knossos".to_owned());
     }
     notes
 }
@@ -244,7 +249,7 @@ pub(crate) fn read_part(
     input: impl BufRead,
     file: &str,
 ) -> (History, Vec<String>, Option<ReadError>) {
-    let mut assembler = Assembler::new(NilReads::Seen, true);
+    let mut assembler = Assembler::new(Format::Jsonl);
     let read = events::read(input, file, Notation::Json, false, &mut assembler);
     let (history, notes) = assembler.finish(matches!(read, Ok(true)));
     (history, notes, read.err())

@@ -7,7 +7,6 @@ pub mod compressed;
 pub mod faults;
 pub mod jsonl;
 pub mod observed;
-pub(crate) mod order;
 pub mod promises;
 pub(crate) mod structure;
 pub mod taken_back;

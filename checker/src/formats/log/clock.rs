@@ -1,36 +1,9 @@
 //! The times at which lines of a log were written.
 
-use crate::history::order::Backwards;
-
-const MILLISECOND: u64 = 1_000_000;
-
-/// Threads write their lines as they get to it: this far, one may be behind another.
-const BEHIND_MAX: u64 = 10 * MILLISECOND;
-
-/// Gives the time of lines that begin with `2024-01-01 10:00:00,123`, in nanoseconds since the first of them.
-#[derive(Debug, Default)]
-pub struct Clock {
-    first: Option<u64>,
-    latest: u64,
-}
-
-impl Clock {
-    /// `None`: the line has no time.
-    pub fn time(&mut self, line: &str) -> Result<Option<u64>, Backwards> {
-        let Some(time) = milliseconds(line) else {
-            return Ok(None);
-        };
-        let time = time * MILLISECOND;
-        let first = *self.first.get_or_insert(time);
-        if time + BEHIND_MAX < first + self.latest {
-            return Err(Backwards {
-                from: first + self.latest,
-                to: time,
-            });
-        }
-        self.latest = self.latest.max(time.saturating_sub(first));
-        Ok(Some(self.latest))
-    }
+/// Of a line that begins with `2024-01-01 10:00:00,123`, or has it in its first brackets: nanoseconds since 1970.
+pub fn time(line: &str) -> Option<u64> {
+    let time = milliseconds(line).or_else(|| milliseconds(line.split_once('[')?.1))?;
+    time.checked_mul(1_000_000)
 }
 
 /// Since the beginning of 1970.
@@ -63,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stamps_are_read_as_time_since_the_first() {
+    fn stamps_are_read_as_time_since_1970() {
         assert_eq!(milliseconds("1970-01-02 00:00:01,005 x"), Some(86_401_005));
         // As `date --utc --date` counts.
         assert_eq!(
@@ -77,18 +50,6 @@ mod tests {
         ] {
             assert_eq!(milliseconds(none), None, "{none}");
         }
-        let mut clock = Clock::default();
-        let mut time = |stamp: &str| clock.time(stamp);
-        assert_eq!(time("2024-12-31 23:59:59,990{GMT}"), Ok(Some(0)));
-        assert_eq!(
-            time("2025-01-01 00:00:00,020{GMT}"),
-            Ok(Some(30 * MILLISECOND))
-        );
-        assert_eq!(
-            time("2025-01-01 00:00:00,015{GMT}"),
-            Ok(Some(30 * MILLISECOND))
-        );
-        assert!(time("2024-12-31 23:59:59,991{GMT}").is_err());
-        assert_eq!(time("no time"), Ok(None));
+        assert_eq!(time("INFO [1970-01-01 00:00:00,020] x"), Some(20_000_000));
     }
 }

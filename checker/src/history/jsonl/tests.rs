@@ -217,14 +217,15 @@ fn errors_name_the_place_and_what_was_expected() {
 
 #[test]
 fn a_process_whose_operation_ended_unknown_never_invokes_again() {
-    let text = r#"{"process":0,"type":"invoke","f":"read"}
+    let text = r#"{"version":1}
+{"process":0,"type":"invoke","f":"read"}
 {"process":0,"type":"info","f":"read","error":"timeout"}
 {"process":0,"type":"invoke","f":"read"}
 "#;
     assert!(
         read(text)
             .unwrap_err()
-            .starts_with("h.jsonl:3:2: process 0 invokes read while")
+            .starts_with("h.jsonl:4:2: process 0 invokes read while")
     );
 }
 
@@ -600,7 +601,7 @@ fn time_does_not_go_back() {
     };
     let joined = read(&events([10, 50, 20, 60])).unwrap_err();
     assert!(
-        joined.starts_with("h.jsonl:3:14: time goes back from 50 to 20"),
+        joined.starts_with("h.jsonl:3:1: time goes back from 50 to 20"),
         "{joined}"
     );
     // Threads that cross each other while they write.
