@@ -1,7 +1,7 @@
 //! Checkers by the names of what they judge.
 
 use crate::model::{self, Model};
-use crate::transactions::Transactional;
+use crate::transactions::{CommitOrder, Transactional};
 use crate::verdict::Checker;
 use crate::{
     Op, bank, causal, causal_reverse, counter_bounds, ledger, linearizability, long_fork,
@@ -81,7 +81,7 @@ pub const MODELS: &[(&str, &str)] = &[
     ),
     (
         "rw-register",
-        "transactions that write and read registers; strict-serializable, or rw-register=MODEL",
+        "transactions that write and read registers; strict-serializable, or rw-register=MODEL, such as snapshot-isolation or session-causal",
     ),
     (
         "semaphore",
@@ -194,7 +194,7 @@ fn without_search(name: &str, argument: Option<&str>) -> Option<Box<dyn Checker>
             Box::new(transfers::Transfers::new().with_total(total.parse().ok()?))
         }
         ("unique-ids", None) => Box::new(unique_ids::UniqueIds),
-        _ => return None,
+        (datatype, level) => Box::new(CommitOrder::by_name(datatype, level?)?),
     })
 }
 

@@ -14,6 +14,7 @@
 //! | `search` | cycles, named by what they are made of |
 //! | [`anomalies`](Name), [`models`](Isolation) | the names, and which model forbids what |
 //! | `order` | whether an order of the versions is allowed, where dependencies leave that open |
+//! | `commit_order` | the weak levels with sessions, which need no search |
 //! | [`witness`](Anomaly) | an anomaly in words |
 //! | `findings` | what was found, and the verdict on it |
 //! | [`verify`] | checks a witness against the history, on its own |
@@ -22,6 +23,7 @@
 //! too: some order does. Where neither was shown within the budget, the verdict is unknown.
 
 mod anomalies;
+mod commit_order;
 mod findings;
 mod graph;
 mod infer;
@@ -33,6 +35,7 @@ pub(crate) mod verify;
 mod witness;
 
 pub use anomalies::{Name, Scope, Shape, UnknownAnomaly};
+pub(crate) use commit_order::CommitOrder;
 pub use graph::EdgeKind;
 pub use models::{Isolation, UnknownIsolation};
 pub use verify::{Refuted, verify};

@@ -166,7 +166,7 @@ const STEPS_SHOWN: usize = 500;
 /// Of a long cycle so many reasons are told in its sentence.
 const REASONS_TOLD: usize = 4;
 
-fn sentence(whys: &[&str], length: usize) -> String {
+pub(super) fn sentence(whys: &[&str], length: usize) -> String {
     if length <= REASONS_TOLD {
         return whys.join("; ");
     }
