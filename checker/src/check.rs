@@ -2,7 +2,7 @@
 
 use crate::history::Operation;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
-use crate::{History, Phase};
+use crate::{History, Op, Phase};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -53,7 +53,15 @@ pub fn check_all(
 /// Which operations nobody looks at, in a sentence. Those that failed and those that changed and gave
 /// nothing say nothing that could be overlooked.
 fn unseen(history: &History, checkers: &[Box<dyn Checker>]) -> Option<String> {
-    let looked_at = |op, ret| checkers.iter().any(|checker| checker.looks_at(op, ret));
+    let passed_over: Vec<_> = checkers
+        .iter()
+        .map(|one| one.passes_over(history))
+        .collect();
+    let looked_at = |op: &Op, ret| {
+        checkers.iter().zip(&passed_over).any(|(checker, keys)| {
+            checker.looks_at(op, ret) && op.key().is_none_or(|key| !keys.contains(key))
+        })
+    };
     // Mostly all are, whatever they gave, and need not be paired for that.
     let strange = history.events.iter().any(|event| match &event.phase {
         Phase::Ok(ret) => !looked_at(&event.op, Some(ret)),

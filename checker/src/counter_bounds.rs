@@ -56,6 +56,10 @@ impl Checker for CounterBounds {
         matches!(op, Op::Add { .. } | Op::Read { .. })
     }
 
+    fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
+        others(&history.operations().unwrap_or_default())
+    }
+
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, judge)
     }
@@ -151,18 +155,25 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
 
 /// Keys that are added to or read as numbers, without sets and without registers that somebody sets.
 fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
-    let mut counters = HashSet::new();
+    let ops = operations.iter().map(Operation::op);
+    let counters: HashSet<&Key> = ops
+        .filter(|op| CounterBounds.looks_at(op, None))
+        .filter_map(Op::key)
+        .collect();
+    &counters - &others(operations)
+}
+
+/// Sets and registers. What failed, and a read without an answer, shows nothing of its object.
+fn others<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let mut others = HashSet::new();
-    for operation in operations {
+    for operation in operations.iter().filter(|one| one.failure().is_none()) {
         match operation.op() {
-            Op::Add { key, .. } | Op::Read { key } => {
-                counters.insert(key);
-            }
+            Op::List { .. } if !operation.is_ok() => {}
             Op::List { key } | Op::Remove { key, .. } | Op::Concat { key, .. } => {
                 others.insert(key);
             }
             op => others.extend(written(op).into_iter().map(|(key, _)| key)),
         };
     }
-    &counters - &others
+    others
 }

@@ -197,6 +197,14 @@ impl Checker for SetFull {
         matches!(op, Op::Add { .. } | Op::Remove { .. } | Op::List { .. })
     }
 
+    fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
+        let operations = history.operations().unwrap_or_default().into_iter();
+        operations
+            .filter(is_of_another)
+            .filter_map(|one| one.op().key())
+            .collect()
+    }
+
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
             self.judge(operations, meter)
@@ -257,7 +265,13 @@ impl Outcomes {
     }
 }
 
-/// The sets of a history. Keys that are read as registers are counters, and those appended to are lists.
+/// Whether an operation shows that its object is no set: counters are read as single values, lists are appended to.
+fn is_of_another(operation: &Operation<'_>) -> bool {
+    matches!(operation.op(), Op::Read { .. } if operation.is_ok())
+        || matches!(operation.op(), Op::Append { .. } if operation.failure().is_none())
+}
+
+/// The sets of a history.
 fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Set<'a>> {
     let mut sets: BTreeMap<&Key, Set<'_>> = BTreeMap::new();
     let mut others: HashSet<&Key> = HashSet::new();
@@ -270,9 +284,7 @@ fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Set<'a>> {
             Op::List { key } if operation.is_ok() => {
                 sets.entry(key).or_default().reads.push(operation);
             }
-            Op::Read { key } | Op::Append { key, .. } => {
-                others.insert(key);
-            }
+            op if is_of_another(operation) => others.extend(op.key()),
             _ => {}
         }
     }

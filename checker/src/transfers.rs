@@ -4,15 +4,21 @@
 //! So nothing can be said of the total while there are transfers. In the end, when all that was under way has arrived, the
 //! last reads of the accounts must show what there was at first. Each account must also hold what its own transfers leave:
 //! those that were acknowledged, and any of those whose outcome is unknown. No balance may be negative at any time.
+//!
+//! A transfer of unknown outcome may also take effect between the last reads of its two accounts. A wrong total that this
+//! explains proves nothing, until the accounts are read again and hold the same.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Phase, Ret, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Judges transfers by the balances in the end, in O(n log a) for a accounts.
+/// Of more sums than these, only the least and the greatest are known.
+const SUMS_MAX: usize = 1 << 14;
+
+/// Judges transfers by the balances in the end.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Transfers {
     total: Option<i64>,
@@ -21,13 +27,61 @@ pub struct Transfers {
 /// What is known of an account.
 #[derive(Default)]
 struct Account<'a> {
-    opened_with: i128,
+    opened_with: Option<i128>,
+    /// Its opening was acknowledged.
+    is_open: bool,
     /// By transfers that took effect for certain.
     certain: i128,
     /// What it may have lost and won besides.
-    perhaps_out: i128,
-    perhaps_in: i128,
-    last: Option<(&'a Operation<'a>, i64)>,
+    perhaps: Vec<i128>,
+    reads: Vec<(&'a Operation<'a>, i128)>,
+}
+
+/// What an account holds in the end.
+struct End<'a> {
+    balance: i128,
+    read: &'a Operation<'a>,
+    /// The position in the history from which on it is known to.
+    since: usize,
+}
+
+impl<'a> Account<'a> {
+    /// Reads before the last transfer ended say nothing of the end.
+    fn end(&self, last_transfer: usize) -> Option<End<'a>> {
+        let &(read, balance) = self.reads.last()?;
+        let same = self
+            .reads
+            .iter()
+            .rev()
+            .take_while(|(read, held)| read.invoked_at > last_transfer && *held == balance);
+        let since = same.filter_map(|(read, _)| read.completed_at).min()?;
+        Some(End {
+            balance,
+            read,
+            since,
+        })
+    }
+}
+
+/// The least and the greatest sum of some of these amounts.
+fn bounds(amounts: &[i128]) -> (i128, i128) {
+    let sum = |side: fn(i128, i128) -> i128| amounts.iter().map(|amount| side(*amount, 0)).sum();
+    (sum(i128::min), sum(i128::max))
+}
+
+/// Whether some of these amounts may add up to a sum.
+fn may_add_up(amounts: &[i128], sum: i128, meter: &mut Meter) -> Result<bool, Exhausted> {
+    let (least, most) = bounds(amounts);
+    let mut sums = BTreeSet::from([0]);
+    for amount in amounts {
+        if sums.contains(&sum) || sums.len() > SUMS_MAX {
+            return Ok((least..=most).contains(&sum));
+        }
+        meter.work(sums.len())?;
+        let mut more = sums.iter().map(|sum| sum + amount).collect();
+        sums.append(&mut more);
+    }
+    Ok(sums.contains(&sum))
 }
 
 impl Transfers {
@@ -48,6 +102,7 @@ impl Transfers {
         ]);
         let mut accounts: BTreeMap<&Key, Account<'_>> = BTreeMap::new();
         let (mut transfers, mut last_transfer) = (0u64, 0);
+        let mut unknown = Vec::new();
         for operation in operations {
             meter.work(1)?;
             let phase = operation.completion.map(|completion| &completion.phase);
@@ -63,7 +118,10 @@ impl Transfers {
                     from: Value::Nil,
                     to: Value::Int(amount),
                 } if possible => {
-                    accounts.entry(key).or_default().opened_with = (*amount).into();
+                    let account = accounts.entry(key).or_default();
+                    if !account.is_open {
+                        (account.opened_with, account.is_open) = (Some((*amount).into()), certain);
+                    }
                 }
                 Op::Transfer { from, to, amount } if possible => {
                     transfers += u64::from(certain);
@@ -72,16 +130,23 @@ impl Transfers {
                     let amount = i128::from(*amount);
                     for (key, change) in [(from, -amount), (to, amount)] {
                         let account = accounts.entry(key).or_default();
-                        match (certain, change < 0) {
-                            (true, _) => account.certain += change,
-                            (false, true) => account.perhaps_out += amount,
-                            (false, false) => account.perhaps_in += amount,
+                        match certain {
+                            true => account.certain += change,
+                            false => account.perhaps.push(change),
                         }
                     }
+                    unknown.extend((!certain).then_some((from, to, amount)));
                 }
                 Op::Read { key } => {
-                    let Some(Phase::Ok(Ret::Value(Value::Int(balance)))) = phase else {
-                        continue;
+                    let balance = match operation.ret() {
+                        Some(Ret::Value(Value::Int(balance))) => balance,
+                        // An account that is gone holds nothing.
+                        Some(Ret::Value(Value::Nil))
+                            if accounts.get(key).is_some_and(|one| one.is_open) =>
+                        {
+                            &0
+                        }
+                        _ => continue,
                     };
                     if *balance < 0 {
                         findings.add_weighed(
@@ -94,23 +159,24 @@ impl Transfers {
                             },
                         );
                     }
-                    accounts.entry(key).or_default().last = Some((operation, *balance));
+                    accounts
+                        .entry(key)
+                        .or_default()
+                        .reads
+                        .push((operation, (*balance).into()));
                 }
                 _ => {}
             }
         }
-        let total = self.total.map_or_else(
-            || accounts.values().map(|account| account.opened_with).sum(),
-            i128::from,
-        );
-        // Reads before the last transfer ended say nothing of the end.
-        let last = |account: &Account<'_>| {
-            let last = account
-                .last
-                .filter(|(read, _)| read.invoked_at > last_transfer);
-            last.map(|(read, balance)| (read.invocation.index, i128::from(balance)))
-        };
-        let ends: Option<Vec<(u64, i128)>> = accounts.values().map(last).collect();
+        let opened = accounts
+            .values()
+            .filter_map(|account| account.opened_with)
+            .reduce(|sum, amount| sum + amount);
+        let total = self.total.map(i128::from).or(opened);
+        let ends: Option<BTreeMap<&Key, End<'_>>> = accounts
+            .iter()
+            .map(|(key, account)| Some((*key, account.end(last_transfer)?)))
+            .collect();
         let Some(ends) = ends.filter(|ends| !ends.is_empty() && transfers > 0) else {
             let verdict = findings
                 .verdict(|| Verdict::unknown("not all accounts were read after the last transfer"));
@@ -118,30 +184,57 @@ impl Transfers {
                 .with("accounts", accounts.len())
                 .with("transfers", transfers));
         };
-        let sum: i128 = ends.iter().map(|(_, balance)| balance).sum();
-        let reads = || ends.iter().map(|(index, _)| *index).collect();
-        if sum != total {
-            findings.add("wrong_total", || Case {
-                text: format!("in the end the accounts hold {sum} together, at first {total}"),
-                operations: reads(),
-            });
-        }
-        for ((key, account), (index, balance)) in accounts.iter().zip(&ends) {
-            let left = account.opened_with + account.certain;
-            let (least, most) = (left - account.perhaps_out, left + account.perhaps_in);
-            if !(least..=most).contains(balance) {
-                findings.add("wrong_balance", || Case {
-                    text: match least == most {
-                        true => format!("in the end account {key} holds {balance}; its transfers leave {least}"),
-                        false => format!(
-                            "in the end account {key} holds {balance}; its transfers leave {least} to {most}"
-                        ),
-                    },
-                    operations: vec![*index],
-                });
+        let sum: i128 = ends.values().map(|end| end.balance).sum();
+        // An amount shows twice if its source was read before it moved and its target after, and the other way not at all.
+        let late = unknown
+            .into_iter()
+            .flat_map(|(from, to, amount)| [(from, to, amount), (to, from, -amount)]);
+        let late: Vec<i128> = late
+            .filter(|(first, second, _)| ends[first].read.invoked_at < ends[second].since)
+            .map(|(.., amount)| amount)
+            .collect();
+        let mut doubt = None;
+        match total {
+            None => {
+                doubt =
+                    Some("no account was opened: say what they held by transfers=TOTAL".to_owned())
+            }
+            Some(total) if total == sum => {}
+            Some(total) => {
+                let text = format!("in the end the accounts hold {sum} together, at first {total}");
+                let operations = ends.values().map(|end| end.read.invocation.index).collect();
+                match may_add_up(&late, sum - total, meter)? {
+                    true => {
+                        doubt = Some(format!(
+                            "{text}, but a transfer of unknown outcome may have come between the last reads"
+                        ))
+                    }
+                    false => findings.add("wrong_total", || Case { text, operations }),
+                }
             }
         }
-        let verdict = findings.verdict(Verdict::valid);
+        // An account that nobody opened was empty only if the others had all.
+        let unopened = opened.filter(|_| opened == total).map(|_| 0);
+        for ((key, account), End { balance, read, .. }) in accounts.iter().zip(ends.values()) {
+            let Some(first) = account.opened_with.or(unopened) else {
+                continue;
+            };
+            let left = first + account.certain;
+            if !may_add_up(&account.perhaps, balance - left, meter)? {
+                let leave = match bounds(&account.perhaps) {
+                    (0, 0) => format!("its transfers leave {left}"),
+                    (least, most) if (least..=most).contains(&(balance - left)) => {
+                        "no choice of its transfers leaves that".to_owned()
+                    }
+                    (least, most) => {
+                        format!("its transfers leave {} to {}", left + least, left + most)
+                    }
+                };
+                let text = format!("in the end account {key} holds {balance}; {leave}");
+                findings.add("wrong_balance", || Case::new(text, [*read]));
+            }
+        }
+        let verdict = findings.verdict(|| doubt.map_or_else(Verdict::valid, Verdict::unknown));
         Ok(verdict
             .with("accounts", accounts.len())
             .with("transfers", transfers)

@@ -1,9 +1,10 @@
 //! What a checker says, and how much time and memory it may use to say it.
 
 use crate::explain::sequential::Sequential;
-use crate::{Event, History, Op, Ret};
+use crate::{Event, History, Key, Op, Ret};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -49,6 +50,11 @@ pub trait Checker: Send + Sync {
     /// some that nobody looks at: see [`check_all`](crate::check_all).
     fn looks_at(&self, _op: &Op, _ret: Option<&Ret>) -> bool {
         true
+    }
+
+    /// Objects that it takes for something else than it judges: it looks at none of their operations.
+    fn passes_over<'h>(&self, _history: &'h History) -> HashSet<&'h Key> {
+        HashSet::new()
     }
 
     /// Whether a violation may rest on the order in time between processes. Where a history tells nothing

@@ -100,8 +100,28 @@ fn the_formats_of_others_are_recognized() {
     }
 }
 
-/// Small inputs, each for a kind of fault, with their right answers: those that have to do with orders.
-const SMALL: [(&str, &str, Validity); 12] = [
+/// Small inputs, each for a kind of fault, with their right answers.
+const SMALL: [(&str, &str, Validity); 24] = [
+    (
+        "read-timeout-false-valid.edn",
+        "set-full",
+        Validity::Invalid,
+    ),
+    ("read-timeout-bank.edn", "bank", Validity::Valid),
+    ("time-crosses.edn", "register", Validity::Valid),
+    ("time-clock-set-back.log", "register", Validity::Valid),
+    ("log-with-time.log", "register", Validity::Valid),
+    ("long-fork.edn", "long-fork", Validity::Invalid),
+    ("causal-reverse.edn", "causal-reverse", Validity::Invalid),
+    ("json-nof.json", "list-append", Validity::Valid),
+    ("json-bank.json", "bank", Validity::Valid),
+    ("json-keyed.json", "register", Validity::Valid),
+    ("nil-note.edn", "list-append", Validity::Invalid),
+    (
+        "session-causal.awdit",
+        "rw-register=session-causal",
+        Validity::Invalid,
+    ),
     (
         "two-writes-both-read-later.edn",
         "rw-register",

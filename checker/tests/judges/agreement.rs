@@ -110,7 +110,7 @@ fn only(history: &History, invocations: &BTreeSet<u64>) -> History {
     part
 }
 
-fn told(history: &History) -> String {
+pub fn told(history: &History) -> String {
     let lines = history.events.iter().map(|event| {
         format!(
             "{} {} {:?} {:?}\n",

@@ -2,15 +2,18 @@
 //! histories is that of an oracle that compares everything with everything.
 //!
 //! `scene` plays random clients, `agreement` compares verdicts; then one file for each checker. `golden` has histories as
-//! text with all that is said of them.
+//! text with all that is said of them, `jepsen` files as Jepsen writes them.
 
 mod agreement;
 mod availability;
 mod bank;
 mod causal;
 mod causal_reverse;
+mod commit_order;
 mod counter_bounds;
 mod golden;
+mod jepsen;
+mod ledger;
 mod limits;
 mod long_fork;
 mod monotonic;
@@ -20,4 +23,5 @@ mod scene;
 mod set_full;
 mod together;
 mod total_queue;
+mod transfers;
 mod unique_ids;

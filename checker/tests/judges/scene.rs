@@ -87,6 +87,26 @@ pub fn operations(history: &History) -> Vec<Operation<'_>> {
     history.operations().expect("a scene is a history")
 }
 
+/// Whether one object that is at first in this state explains all answers, by trying every order. `step` applies an
+/// operation and says what it gives.
+pub fn linearizable<S: Clone>(
+    left: &[Operation<'_>],
+    state: &S,
+    step: fn(&mut S, &Op) -> Ret,
+) -> bool {
+    !left.iter().any(Operation::is_ok)
+        || (0..left.len()).any(|at| {
+            let (mut rest, mut state) = (left.to_vec(), state.clone());
+            let next = rest.remove(at);
+            let given = step(&mut state, next.op());
+            (next.ret() == Some(&given) || (next.is_unknown() && !next.op().is_read_only()))
+                && !rest
+                    .iter()
+                    .any(|other| other.is_ok() && before(other, &next))
+                && linearizable(&rest, &state, step)
+        })
+}
+
 /// Whether `first` had ended before `second` began.
 pub fn before(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     first.completed_at.is_some_and(|at| at < second.invoked_at)

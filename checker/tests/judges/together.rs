@@ -77,3 +77,37 @@ fn where_no_time_is_told_between_processes_nothing_rests_on_it() {
     );
     assert_eq!(judged(&stale, "sequential:register").0, Validity::Valid);
 }
+
+#[test]
+fn an_object_that_a_checker_takes_for_another_kind_is_not_looked_at() {
+    let set = "0 0 add 1 5\n2 0 list 1 = 5\n4 0 add 2 6\n6 0 read 2 = -";
+    assert_eq!(
+        judged(&notation::history(set), "register+set-full").0,
+        Validity::Unknown
+    );
+    let counter = "2 0 read 1 = -\n4 0 write 2 6\n6 0 read 2 = 6\n8 0 add 2 1";
+    assert_eq!(
+        judged(&notation::history(counter), "register+counter-bounds").0,
+        Validity::Unknown
+    );
+}
+
+#[test]
+fn a_read_without_an_answer_hides_no_object() {
+    for (model, text) in [
+        (
+            "set-full",
+            "0 0 add 1 5\n2 0 add 1 6\n4 0 list 1 = 6\n6 1 invoke read 1",
+        ),
+        (
+            "counter-bounds",
+            "0 0 add 1 5\n2 0 read 1 = 4\n6 1 invoke list 1",
+        ),
+    ] {
+        assert_eq!(
+            judged(&notation::history(text), model).0,
+            Validity::Invalid,
+            "{model}"
+        );
+    }
+}

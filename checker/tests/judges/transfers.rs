@@ -1,0 +1,91 @@
+use crate::agreement::check;
+use crate::notation;
+use crate::scene::{linearizable, operations};
+use checker::transfers::Transfers;
+use checker::{Key, Op, Ret, Validity};
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64;
+use std::collections::BTreeMap;
+
+const OPENED: &str = "0 0 cas 0 - 200\n2 0 cas 1 - 200\n4 0 cas 2 - 200\n";
+
+fn step(accounts: &mut BTreeMap<Key, i64>, op: &Op) -> Ret {
+    match op {
+        Op::Read { key } => return Ret::Value((200 + accounts.get(key).unwrap_or(&0)).into()),
+        Op::Transfer { from, to, amount } => {
+            *accounts.entry(from.clone()).or_default() -= amount;
+            *accounts.entry(to.clone()).or_default() += amount;
+        }
+        _ => {}
+    }
+    Ret::Done
+}
+
+/// Transfers of which halves may be missing, whatever their clients were told; then the accounts are read.
+fn random(rng: &mut Pcg64, rounds: usize) -> String {
+    let (mut text, mut held) = (OPENED.to_owned(), [200; 3]);
+    for process in 1..5 {
+        let from = rng.random_range(0..3);
+        let (to, amount) = ((from + rng.random_range(1..3)) % 3, 3i64.pow(process));
+        let outcomes = [
+            ("ok", true),
+            ("info timeout", true),
+            ("info timeout", false),
+            ("fail refused", false),
+        ];
+        let (outcome, happens) = outcomes[rng.random_range(0..process as usize)];
+        text +=
+            &format!("9 {process} invoke transfer {from} {to} {amount}\n9 {process} {outcome}\n");
+        let moved = amount - i64::from(rng.random_bool(0.03));
+        for (account, change) in [(from, -moved), (to, moved)] {
+            held[account] += change * i64::from(happens != rng.random_bool(0.08));
+        }
+    }
+    let mut accounts = [0, 1, 2];
+    accounts.shuffle(rng);
+    for (at, account) in accounts.repeat(rounds).into_iter().enumerate() {
+        text += &format!("{} 0 read {account} = {}\n", 10 + 2 * at, held[account]);
+    }
+    text
+}
+
+#[test]
+fn random_transfers_are_judged_by_trying_all_orders() {
+    let mut counts = [0; 3];
+    for seed in 0..2_000 {
+        let rounds = 1 + seed as usize % 2;
+        let text = random(&mut Pcg64::seed_from_u64(seed), rounds);
+        let history = notation::history(&text);
+        let verdict = check(&Transfers::new(), &history);
+        let right = linearizable(&operations(&history), &BTreeMap::new(), step);
+        let agrees = match verdict.valid {
+            Validity::Valid => right,
+            Validity::Invalid => !right,
+            Validity::Unknown => rounds == 1,
+        };
+        assert!(
+            agrees,
+            "seed {seed}: {} {}\n{text}",
+            verdict.valid, verdict.reason
+        );
+        counts[verdict.valid as usize] += 1;
+    }
+    assert!(counts.iter().all(|count| *count > 20), "{counts:?}");
+}
+
+#[test]
+fn accounts_that_nobody_opened_are_judged_by_their_total_alone() {
+    let history = notation::history("0 0 transfer 0 1 5\n2 0 read 0 = 25\n4 0 read 1 = 35");
+    let valid = |checker: Transfers| check(&checker, &history).valid;
+    assert_eq!(valid(Transfers::new()), Validity::Unknown);
+    assert_eq!(valid(Transfers::new().with_total(60)), Validity::Valid);
+    assert_eq!(valid(Transfers::new().with_total(61)), Validity::Invalid);
+}
+
+#[test]
+fn an_account_that_is_gone_in_the_end_is_missed() {
+    let rest = "6 0 transfer 0 1 5\n8 0 read 0 = 195\n10 0 read 1 = 205\n12 0 read 2 = 200\n14 0 read 2 = -";
+    let history = notation::history(&format!("{OPENED}{rest}"));
+    assert_eq!(check(&Transfers::new(), &history).valid, Validity::Invalid);
+}
