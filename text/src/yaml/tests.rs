@@ -161,3 +161,31 @@ fn what_was_put_together_is_traced_to_its_part() {
     );
     assert!(merged("{nodse: 1}").starts_with("s:4:13: test a: unknown field `nodse`"));
 }
+
+#[test]
+fn what_only_looks_like_a_space_is_named() {
+    for (text, expected) in [
+        (
+            "# a\nnodes:\u{a0} 3\n# b\nfast: true\n",
+            "s.yaml:2:7: a no-break space (U+00A0) after `nodes:`",
+        ),
+        (
+            "fast: true\nnodes:\u{3000}3\n\nmode: slow\n",
+            "s.yaml:2:7: an unusual space (U+3000) after `nodes:`",
+        ),
+        (
+            "inner:\n\u{a0}\u{a0}nodes: 3\n",
+            "s.yaml:2:1: a no-break space (U+00A0) at the line's beginning",
+        ),
+        (
+            "names:\n  -\u{a0}a\n",
+            "s.yaml:2:4: a no-break space (U+00A0) after `-`",
+        ),
+        (
+            "names: [a\u{a0}b, 'c:\u{a0}']\nnodes: x\n",
+            "s.yaml:2:8: nodes:",
+        ),
+    ] {
+        assert!(refused(text).starts_with(expected), "{}", refused(text));
+    }
+}

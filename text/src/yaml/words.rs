@@ -34,6 +34,9 @@ const FOUND: [(&str, &str); 4] = [
 pub fn of(error: &serde_yaml::Error, text: &str) -> (Option<(usize, usize)>, String, String) {
     let mut said = error.to_string();
     let place = error.location().map(|at| (at.line(), at.column()));
+    if let Some((place, problem)) = false_space(text, place) {
+        return (Some(place), String::new(), problem);
+    }
     if let Some((line, column)) = place {
         said = said.replacen(&format!(" at line {line} column {column}"), "", 1);
         if let Some((place, problem)) = slip(&said, text, line, column) {
@@ -95,6 +98,43 @@ fn plain(problem: &str) -> String {
 fn word<'a>(words: &[(&str, &'a str)], said: &'a str) -> &'a str {
     let known = words.iter().find(|(theirs, _)| *theirs == said);
     known.map_or(said, |(_, ours)| ours)
+}
+
+/// A character that looks like a space, or like nothing, where YAML goes by spaces: before a name, or behind its colon.
+/// The parser takes it for a letter, and may notice at the next line that says something.
+fn false_space(text: &str, noticed: Option<(usize, usize)>) -> Option<((usize, usize), String)> {
+    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
+    let mut lines: Vec<(usize, &str)> = lines
+        .filter(|(_, line)| !line.trim_ascii().is_empty() && !line.trim_ascii().starts_with('#'))
+        .collect();
+    if let Some((noticed, _)) = noticed {
+        lines.retain(|(number, _)| *number <= noticed);
+        lines.drain(..lines.len().saturating_sub(2));
+    }
+    lines.into_iter().find_map(|(number, line)| {
+        let plain = line.split(['"', '\'', '#']).next()?;
+        plain.char_indices().find_map(|(at, sign)| {
+            let what = match sign {
+                '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
+                '\u{200b}' | '\u{2060}' | '\u{feff}' => "a space without width",
+                _ if sign.is_whitespace() && !sign.is_ascii() => "an unusual space",
+                _ => return None,
+            };
+            let before = &plain[..at];
+            let place = match before.split_whitespace().last() {
+                None => "at the line's beginning".to_owned(),
+                Some(word) if word == "-" || before.ends_with([':', ',']) => {
+                    format!("after `{word}`")
+                }
+                _ => return None,
+            };
+            let problem = format!(
+                "{what} (U+{:04X}) {place}; YAML takes only plain spaces there",
+                u32::from(sign)
+            );
+            Some(((number, before.chars().count() + 1), problem))
+        })
+    })
 }
 
 /// Slips of the pen that the parser only describes from its own point of view, each with its place.
