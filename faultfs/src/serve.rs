@@ -10,7 +10,7 @@ use fuser::{
 use nix::fcntl::{AT_FDCWD, FallocateFlags, RenameFlags as Flags, fallocate, renameat2};
 use nix::libc;
 use nix::sys::stat::{Mode, SFlag, mknod};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, FileTimes, Metadata, OpenOptions, Permissions};
@@ -36,12 +36,26 @@ pub struct Served {
     /// Below what is mounted over it; named by the open folder, since its own path leads to the mount.
     root: PathBuf,
     _folder: File,
+    /// Shared by all who use a path; whoever renames or removes has it alone. Taken before `tree`.
+    names: RwLock<()>,
     tree: Mutex<Tree>,
     open: Mutex<HashMap<u64, Arc<Open>>>,
     handles: AtomicU64,
     trouble: Mutex<Trouble>,
     met: AtomicU64,
     ignores_writes: AtomicBool,
+}
+
+/// A path that leads to the same file for as long as this is kept.
+struct Pinned<'s> {
+    path: PathBuf,
+    _names: RwLockReadGuard<'s, ()>,
+}
+
+impl AsRef<Path> for Pinned<'_> {
+    fn as_ref(&self) -> &Path {
+        &self.path
+    }
 }
 
 enum Open {
@@ -67,6 +81,7 @@ impl Served {
         Ok(Self {
             root: format!("/proc/self/fd/{}", open.as_raw_fd()).into(),
             _folder: open,
+            names: RwLock::default(),
             tree: Mutex::new(Tree::new()),
             open: Mutex::default(),
             handles: AtomicU64::new(1),
@@ -101,46 +116,52 @@ impl Served {
     pub fn lose_unsynced(&self) -> io::Result<u64> {
         let mut lost = 0;
         for number in self.files() {
-            let tree = self.tree.lock();
-            let (path, content) = (tree.path(number), tree.content(number));
-            drop(tree);
-            let (Some(path), Some(content)) = (path, content) else {
+            let content = self.tree.lock().content(number);
+            let (Ok(path), Some(content)) = (self.path(number), content) else {
                 continue;
             };
             let mut content = content.lock();
             if !content.is_synced() {
-                let file = OpenOptions::new()
-                    .read(true)
-                    .write(true)
-                    .open(self.root.join(path))?;
+                let file = OpenOptions::new().read(true).write(true).open(path)?;
                 lost += content.undo(&file)?;
             }
         }
         Ok(lost)
     }
 
-    /// Where a file is now.
-    fn path(&self, number: u64) -> io::Result<PathBuf> {
+    /// Where a file is now, for who holds `names`.
+    fn locate(&self, number: u64) -> io::Result<PathBuf> {
         let path = self.tree.lock().path(number).ok_or_else(gone)?;
         // For the root itself this ends with a slash, which leads through the link.
         Ok(self.root.join(path))
     }
 
-    fn entry(&self, folder: INodeNo, name: &OsStr) -> io::Result<PathBuf> {
-        Ok(self.path(folder.0)?.join(name))
+    fn path(&self, number: u64) -> io::Result<Pinned<'_>> {
+        // Some requests hold two paths.
+        let _names = self.names.read_recursive();
+        Ok(Pinned {
+            path: self.locate(number)?,
+            _names,
+        })
+    }
+
+    fn entry(&self, folder: INodeNo, name: &OsStr) -> io::Result<Pinned<'_>> {
+        let mut entry = self.path(folder.0)?;
+        entry.path.push(name);
+        Ok(entry)
     }
 
     /// What a name stands for now.
     fn look(&self, folder: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
-        let found = fs::symlink_metadata(self.entry(folder, name)?)?;
+        let path = self.entry(folder, name)?;
+        let found = fs::symlink_metadata(&path)?;
         let number = self.tree.lock().found(folder.0, name, found.ino());
         attributes(number, &found)
     }
 
     fn attributes(&self, number: u64) -> io::Result<FileAttr> {
-        let path = self.tree.lock().path(number);
-        let found = match path {
-            Some(path) => fs::symlink_metadata(self.root.join(path))?,
+        let found = match self.path(number).ok() {
+            Some(path) => fs::symlink_metadata(path)?,
             // Removed, but still open.
             None => self.open_file(number).ok_or_else(gone)?.0.metadata()?,
         };
@@ -204,9 +225,8 @@ impl Served {
     }
 
     fn open(&self, number: u64, flags: OpenFlags) -> io::Result<FileHandle> {
-        let path = self.tree.lock().path(number);
-        let file = match path {
-            Some(path) => options(flags).open(self.root.join(path))?,
+        let file = match self.path(number).ok() {
+            Some(path) => options(flags).open(path)?,
             None => self.open_file(number).ok_or_else(gone)?.0,
         };
         let content = self.tree.lock().content(number).ok_or_else(gone)?;
@@ -291,7 +311,8 @@ impl Served {
             (folder.0, FileType::Directory, ".".into()),
             (folder.0, FileType::Directory, "..".into()),
         ];
-        for entry in fs::read_dir(self.path(folder.0)?)? {
+        let path = self.path(folder.0)?;
+        for entry in fs::read_dir(&path)? {
             let entry = entry?;
             let name = entry.file_name();
             let kind = FileType::from_std(entry.file_type()?).unwrap_or(FileType::RegularFile);
@@ -310,8 +331,12 @@ impl Served {
         to: (INodeNo, &OsStr),
         flags: RenameFlags,
     ) -> io::Result<()> {
-        let (old, new) = (self.entry(from.0, from.1)?, self.entry(to.0, to.1)?);
+        let _alone = self.names.write();
         let (from, to) = ((from.0.0, from.1), (to.0.0, to.1));
+        let (old, new) = (
+            self.locate(from.0)?.join(from.1),
+            self.locate(to.0)?.join(to.1),
+        );
         let mut tree = self.tree.lock();
         match flags.is_empty() {
             true => fs::rename(old, new)?,
@@ -333,10 +358,9 @@ impl Served {
         name: &OsStr,
         remove: impl FnOnce(PathBuf) -> io::Result<()>,
     ) -> io::Result<()> {
-        let path = self.entry(folder, name)?;
-        let mut tree = self.tree.lock();
-        remove(path)?;
-        tree.removed(folder.0, name);
+        let _alone = self.names.write();
+        remove(self.locate(folder.0)?.join(name))?;
+        self.tree.lock().removed(folder.0, name);
         Ok(())
     }
 
@@ -494,7 +518,7 @@ impl Filesystem for Server {
             let path = self.0.entry(parent, name)?;
             let kind = SFlag::from_bits_truncate(mode & libc::S_IFMT);
             mknod(
-                &path,
+                path.as_ref(),
                 kind,
                 Mode::from_bits_truncate(mode & !umask),
                 rdev.into(),
@@ -785,5 +809,39 @@ impl Filesystem for Server {
         reply: ReplyEmpty,
     ) {
         empty(reply, self.0.reserve(fh, offset, length, mode));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_found_while_its_folder_is_renamed_and_looked_up() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join("a")).unwrap();
+        fs::write(folder.path().join("a/a"), "text").unwrap();
+        let served = Served::new(folder.path()).unwrap();
+        let (root, [a, b]) = (INodeNo(crate::tree::ROOT), ["a", "b"].map(OsStr::new));
+        let file = served
+            .look(served.look(root, a).unwrap().ino, a)
+            .unwrap()
+            .ino;
+        thread::scope(|scope| {
+            let renaming = scope.spawn(|| {
+                for (from, to) in [(a, b), (b, a)].repeat(2_000) {
+                    served
+                        .rename((root, from), (root, to), RenameFlags::empty())
+                        .unwrap();
+                    assert_eq!(served.tree.lock().path(file.0), Some(Path::new(to).join(a)));
+                }
+            });
+            while !renaming.is_finished() {
+                let _ = served.look(root, a);
+                served.open.lock().clear();
+                served.list(root).unwrap();
+                assert_eq!(served.attributes(file.0).unwrap().size, 4);
+            }
+        });
     }
 }
