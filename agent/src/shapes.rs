@@ -1,13 +1,15 @@
 //! Links slowed and made lossy by `tc` with netem, for what goes out to single peers.
 //!
-//! Each interface that is needed gets a queueing discipline of ours, known by its handle, with one band a peer; all
-//! else passes as by the kernel's default. An interface that has a discipline of somebody else's is left alone.
+//! Each interface that is needed gets a queueing discipline of ours, known by its handle, with one band for all peers of
+//! one quality: newer kernels refuse a netem that duplicates beside any other. All else passes as by the kernel's default.
+//! An interface that has a discipline of somebody else's is left alone.
 
 use crate::tools;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
 use testbed::{Error, LinkQuality, NodeId, Result};
 
 /// Of the discipline that is ours.
@@ -16,15 +18,27 @@ const HANDLE: &str = "5d0:";
 const BANDS: usize = 16;
 /// Packets that may wait in a link: at 1,000 a second for as long as a link may be slow.
 const QUEUE: u32 = 10_000;
+/// The filters of peers have priorities from here on, behind those of spared ports.
+const PEER_FILTERS: usize = 1_000;
+
+/// The peers whose links are shaped on one interface, by their numbers, each with its band and quality.
+#[derive(Default)]
+struct Bands(BTreeMap<usize, (usize, LinkQuality)>);
 
 pub struct Shapes {
     peers: BTreeMap<NodeId, IpAddr>,
     spared: Vec<u16>,
+    /// By interface. Held throughout a change.
+    bands: Mutex<BTreeMap<String, Bands>>,
 }
 
 impl Shapes {
     pub fn new(peers: BTreeMap<NodeId, IpAddr>, spared: Vec<u16>) -> Self {
-        Self { peers, spared }
+        Self {
+            peers,
+            spared,
+            bands: Mutex::default(),
+        }
     }
 
     /// How well what goes out to this peer travels from now on.
@@ -33,19 +47,18 @@ impl Shapes {
         let (number, address) = number
             .zip(self.peers.get(peer))
             .ok_or_else(|| Error::Failed(format!("there is no link to {peer}")))?;
-        if number + 2 > BANDS {
-            return Err(Error::Unsupported(format!(
-                "{} links of one machine can be shaped, and this would be one more",
-                BANDS - 1
-            )));
-        }
         let interface = interface(address)?;
-        let (root, class) = (root(&disciplines(&interface)?), class(number));
+        let mut all = self.bands.lock().unwrap_or_else(PoisonError::into_inner);
+        let bands = all.entry(interface.clone()).or_default();
+        let root = root(&disciplines(&interface)?);
+        if root != Root::Ours {
+            // It was healed meanwhile.
+            bands.0.clear();
+        }
+        if let Some(script) = bands.leave(&interface, number) {
+            batch(&script)?;
+        }
         if quality == LinkQuality::default() {
-            if root == Root::Ours {
-                // What is not there needs no removal.
-                let _ = tc(&["qdisc", "del", "dev", &interface, "parent", &class]);
-            }
             return Ok(());
         }
         if let Root::Foreign(kind) = root {
@@ -54,22 +67,22 @@ impl Shapes {
             )));
         }
         if root != Root::Ours {
-            let prepared = tools::run("tc", &["-batch", "-"], &self.bands(&interface));
+            let prepared = batch(&self.discipline(&interface));
             if let Err(error) = prepared {
                 let _ = tc(&["qdisc", "del", "dev", &interface, "root"]);
                 return Err(error);
             }
         }
-        let mut netem = vec![
-            "qdisc", "replace", "dev", &interface, "parent", &class, "netem",
-        ];
-        let words = words(&quality);
-        netem.extend(words.iter().map(String::as_str));
-        tc(&netem).map(drop)
+        batch(&bands.join(&interface, number, address, quality)?).inspect_err(|_| {
+            // What is not there needs no removal.
+            for line in bands.leave(&interface, number).unwrap_or_default().lines() {
+                let _ = batch(line);
+            }
+        })
     }
 
-    /// What puts our discipline on an interface, with a band for each peer: one process for all of it.
-    fn bands(&self, interface: &str) -> String {
+    /// What puts our discipline on an interface.
+    fn discipline(&self, interface: &str) -> String {
         let mut script = format!(
             "qdisc replace dev {interface} root handle {HANDLE} prio bands {BANDS} priomap{}\n",
             " 0".repeat(16)
@@ -94,21 +107,67 @@ impl Shapes {
                 }
             }
         }
-        for (number, address) in self.peers.values().enumerate().take(BANDS - 1) {
-            let (protocol, field, whole) = match address {
-                IpAddr::V4(_) => ("ip", "ip", 32),
-                IpAddr::V6(_) => ("ipv6", "ip6", 128),
-            };
-            let to = format!("match {field} dst {address}/{whole}");
-            filter(protocol, format!("{to} flowid {}", class(number)));
-        }
         script
     }
 }
 
-/// The band of a peer.
-fn class(number: usize) -> String {
-    format!("{HANDLE}{:x}", number + 2)
+impl Bands {
+    /// What takes a peer out of its band, if it is in one. The last one takes the netem along.
+    fn leave(&mut self, interface: &str, peer: usize) -> Option<String> {
+        let (band, _) = self.0.remove(&peer)?;
+        let mut script = format!(
+            "filter del dev {interface} parent {HANDLE} prio {}\n",
+            PEER_FILTERS + peer
+        );
+        if self.is_free(band) {
+            script += &format!("qdisc del dev {interface} parent {HANDLE}{band:x}\n");
+        }
+        Some(script)
+    }
+
+    /// What puts a peer into the band of a quality. The first one brings the netem.
+    fn join(
+        &mut self,
+        interface: &str,
+        peer: usize,
+        address: &IpAddr,
+        quality: LinkQuality,
+    ) -> Result<String> {
+        let shared = self
+            .0
+            .values()
+            .find(|(_, other)| *other == quality)
+            .map(|(band, _)| *band);
+        let band = shared
+            .or_else(|| (2..=BANDS).find(|band| self.is_free(*band)))
+            .ok_or_else(|| {
+                Error::Unsupported(format!(
+                    "the links of one machine can have {} qualities at a time",
+                    BANDS - 1
+                ))
+            })?;
+        self.0.insert(peer, (band, quality));
+        let netem = match shared {
+            Some(_) => String::new(),
+            None => format!(
+                "qdisc replace dev {interface} parent {HANDLE}{band:x} netem {}\n",
+                words(&quality).join(" ")
+            ),
+        };
+        let (protocol, field, whole) = match address {
+            IpAddr::V4(_) => ("ip", "ip", 32),
+            IpAddr::V6(_) => ("ipv6", "ip6", 128),
+        };
+        Ok(format!(
+            "{netem}filter add dev {interface} parent {HANDLE} protocol {protocol} prio {} u32 \
+             match {field} dst {address}/{whole} flowid {HANDLE}{band:x}\n",
+            PEER_FILTERS + peer
+        ))
+    }
+
+    fn is_free(&self, band: usize) -> bool {
+        self.0.values().all(|(taken, _)| *taken != band)
+    }
 }
 
 /// Takes our disciplines off all interfaces. Idempotent.
@@ -146,6 +205,11 @@ pub fn obstacle() -> Option<String> {
 
 fn tc(args: &[&str]) -> Result<String> {
     tools::run("tc", args, "")
+}
+
+/// One process for all lines.
+fn batch(script: &str) -> Result<()> {
+    tools::run("tc", &["-batch", "-"], script).map(drop)
 }
 
 /// What netem is told.
@@ -260,5 +324,31 @@ mod tests {
         assert_eq!(of(&listed("noqueue", "0:")), Root::Default);
         assert_eq!(of(&listed("prio", "5d0:")), Root::Ours);
         assert_eq!(of(&listed("htb", "1:")), Root::Foreign("htb".into()));
+    }
+
+    #[test]
+    fn peers_of_one_quality_share_a_netem_until_the_last_leaves() {
+        let (mut bands, address) = (Bands::default(), "192.0.2.1".parse().unwrap());
+        let twice = LinkQuality {
+            duplicate: 0.25,
+            ..LinkQuality::default()
+        };
+        let joined: String = (0..20)
+            .map(|peer| bands.join("eth0", peer, &address, twice).unwrap())
+            .collect();
+        assert_eq!(joined.matches("netem").count(), 1, "{joined}");
+        assert_eq!(joined.matches("flowid 5d0:2\n").count(), 20);
+        let lossy = LinkQuality { loss: 0.5, ..twice };
+        assert!(
+            bands
+                .join("eth0", 20, &address, lossy)
+                .unwrap()
+                .contains("parent 5d0:3 netem")
+        );
+        for peer in 0..20 {
+            let left = bands.leave("eth0", peer).unwrap();
+            assert_eq!(left.contains("qdisc del dev eth0 parent 5d0:2"), peer == 19);
+        }
+        assert_eq!(bands.leave("eth0", 0), None);
     }
 }
