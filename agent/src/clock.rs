@@ -24,14 +24,18 @@ const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
 const SYS_TIME: u64 = 1 << 25;
 
 /// What sets clocks right, by the names of processes, which the kernel cuts to 15 characters.
-const TIME_SERVICES: [(&str, &str); 7] = [
-    ("chronyd", "systemctl stop chrony"),
-    ("ntpd", "systemctl stop ntp"),
-    ("ntpsec", "systemctl stop ntpsec"),
-    ("systemd-timesyn", "systemctl stop systemd-timesyncd"),
-    ("phc2sys", "systemctl stop phc2sys"),
-    ("timemaster", "systemctl stop timemaster"),
-    ("VBoxService", "systemctl stop virtualbox-guest-utils"),
+const TIME_SERVICES: [&str; 11] = [
+    "chronyd",
+    "ntpd",
+    "ntpsec",
+    "openntpd",
+    "ntp-daemon",
+    "statime",
+    "statime-daemon",
+    "systemd-timesyn",
+    "phc2sys",
+    "timemaster",
+    "VBoxService",
 ];
 
 #[derive(Serialize, Deserialize)]
@@ -52,7 +56,10 @@ pub fn obstacle() -> Option<String> {
     if !may_set(&status) {
         return Some("the agent has no right to set it".into());
     }
-    running().find_map(|name| time_service(&name))
+    fs::read_dir("/proc")
+        .ok()?
+        .flatten()
+        .find_map(|entry| time_service(&entry.path()))
 }
 
 /// Sets the clock so far ahead of the right time, or behind it; 0 sets it right.
@@ -113,16 +120,22 @@ fn may_set(status: &str) -> bool {
     rights.is_some_and(|rights| rights & SYS_TIME != 0)
 }
 
-/// The names of all processes.
-fn running() -> impl Iterator<Item = String> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| fs::read_to_string(entry.path().join("comm")).ok())
-}
-
-fn time_service(name: &str) -> Option<String> {
-    let (name, stop) = TIME_SERVICES
-        .iter()
-        .find(|(known, _)| *known == name.trim())?;
+/// How to stop the process of this folder in `/proc`, if it sets clocks right.
+fn time_service(process: &Path) -> Option<String> {
+    let name = fs::read_to_string(process.join("comm")).ok()?;
+    let name = TIME_SERVICES.iter().find(|known| **known == name.trim())?;
+    // Each distribution has its own names for the units.
+    let groups = fs::read_to_string(process.join("cgroup")).unwrap_or_default();
+    let services = groups
+        .lines()
+        .filter(|line| line.contains(":/system.slice/"));
+    let stop = match services
+        .flat_map(|line| line.rsplit('/'))
+        .find_map(|group| group.strip_suffix(".service"))
+    {
+        Some(unit) => format!("systemctl stop {unit}"),
+        None => format!("kill {}", process.file_name()?.to_string_lossy()),
+    };
     Some(format!(
         "{name} runs there and would set it right; as root there: {stop}"
     ))
@@ -134,12 +147,40 @@ mod tests {
 
     #[test]
     fn a_time_service_is_known_by_its_process() {
-        let found = time_service("systemd-timesyn\n").unwrap();
-        assert!(
-            found.ends_with("systemctl stop systemd-timesyncd"),
-            "{found}"
-        );
-        assert_eq!(time_service("bash\n"), None);
+        let dir = tempfile::tempdir().unwrap();
+        let process = dir.path().join("71");
+        fs::create_dir(&process).unwrap();
+        for (name, group, stop) in [
+            (
+                "chronyd",
+                "system.slice/chrony.service",
+                Some("systemctl stop chrony"),
+            ),
+            (
+                "chronyd",
+                "system.slice/chronyd.service",
+                Some("systemctl stop chronyd"),
+            ),
+            (
+                "ntp-daemon",
+                "system.slice/ntpd-rs.service",
+                Some("systemctl stop ntpd-rs"),
+            ),
+            (
+                "statime-daemon",
+                "user.slice/user@0.service",
+                Some("kill 71"),
+            ),
+            ("bash", "system.slice/ssh.service", None),
+        ] {
+            fs::write(process.join("comm"), format!("{name}\n")).unwrap();
+            fs::write(process.join("cgroup"), format!("0::/{group}\n")).unwrap();
+            let found = time_service(&process);
+            assert_eq!(
+                found.as_ref().and_then(|found| found.rsplit(": ").next()),
+                stop
+            );
+        }
     }
 
     #[test]

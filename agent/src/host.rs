@@ -248,8 +248,8 @@ impl Host {
     }
 }
 
-/// Starts the machine anew, without a word to anything that runs on it. What is in its disks' caches is lost, as it is
-/// when the power fails.
+/// Starts the machine anew, without a word to anything that runs on it. What the kernel has not written yet is lost. What is
+/// in a drive's own cache is not: the kernel flushes that on its way down.
 fn reset() {
     // For the answer to be on its way.
     std::thread::sleep(Duration::from_millis(50));
