@@ -28,6 +28,13 @@ pub struct Login {
     pub keep_program: bool,
 }
 
+impl Login {
+    /// Whether its keys are others than those that ssh tries by itself.
+    pub fn names_keys(&self) -> bool {
+        !self.keys.iter().filter_map(|key| key.file_name()).eq(KEYS)
+    }
+}
+
 /// What is done about a machine's own key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -58,6 +65,9 @@ struct Fields {
     port: Option<u16>,
     user: Option<String>,
     key: Option<PathBuf>,
+    /// Of an ssh configuration, where they add up.
+    #[serde(skip)]
+    identities: Vec<PathBuf>,
     sudo: Option<bool>,
     dir: Option<PathBuf>,
     address: Option<IpAddr>,
@@ -152,6 +162,7 @@ impl Fields {
             port: self.port.or(other.port),
             user: self.user.or(other.user),
             key: self.key.or(other.key),
+            identities: [self.identities, other.identities].concat(),
             sudo: self.sudo.or(other.sudo),
             dir: self.dir.or(other.dir),
             address: self.address,
@@ -175,10 +186,11 @@ fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login
             dir.display()
         ));
     }
-    let keys = match fields.key {
-        Some(key) => vec![home.path(&key)],
-        None => KEYS.iter().map(|key| home.ssh(key)).collect(),
-    };
+    let named = fields.key.iter().chain(&fields.identities);
+    let mut keys: Vec<PathBuf> = named.map(|key| home.path(key)).collect();
+    if keys.is_empty() {
+        keys.extend(KEYS.map(|key| home.ssh(key)));
+    }
     Ok(Login {
         node,
         host,
@@ -213,6 +225,34 @@ fn distinct(logins: &[Login]) -> std::result::Result<(), String> {
     Ok(())
 }
 
+/// Whether a name fits one of ssh's patterns, with `*` and `?`, and none that begins with `!`.
+pub(crate) fn is_among<'p>(
+    name: &str,
+    mut patterns: impl Iterator<Item = &'p str> + Clone,
+) -> bool {
+    let fits = |pattern: &str| {
+        // Which beginnings of the name fit the pattern so far, by their lengths.
+        let mut fit: Vec<usize> = vec![0];
+        for sign in pattern.bytes() {
+            let is_next = |at: &usize| {
+                name.as_bytes()
+                    .get(*at)
+                    .is_some_and(|byte| sign == b'?' || sign.eq_ignore_ascii_case(byte))
+            };
+            fit = match (sign, fit.first()) {
+                (b'*', Some(shortest)) => (*shortest..=name.len()).collect(),
+                _ => fit.into_iter().filter(is_next).map(|at| at + 1).collect(),
+            };
+        }
+        fit.contains(&name.len())
+    };
+    !patterns
+        .clone()
+        .filter_map(|pattern| pattern.strip_prefix('!'))
+        .any(fits)
+        && patterns.any(fits)
+}
+
 /// Reads what `vagrant ssh-config` prints, or an ssh configuration of that form: a block `Host NAME` for each machine.
 /// The nodes are those blocks whose names are `n1`, `n2`, ...; where there is no `n1`, all that name one machine, in their
 /// order.
@@ -227,7 +267,12 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
         let (word, value) = line
             .split_once([' ', '\t', '='])
             .ok_or_else(|| failed("expected a word and a value"))?;
-        let value = value.trim().trim_matches('"');
+        let value = value.trim_start_matches([' ', '\t', '=']).trim_matches('"');
+        if word.eq_ignore_ascii_case("match") {
+            // Its conditions are not evaluated: what follows holds for no machine.
+            blocks.push(("!*".to_owned(), Fields::default()));
+            continue;
+        }
         if word.eq_ignore_ascii_case("host") {
             blocks.push((value.to_owned(), Fields::default()));
             continue;
@@ -245,8 +290,10 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
                         .map_err(|_| failed("Port: expected a number"))?,
                 );
             }
-            // The first counts, as in ssh.
-            "identityfile" => fields.key = fields.key.take().or(Some(value.into())),
+            "identityfile" => fields.identities.push(value.into()),
+            "stricthostkeychecking" if value == "accept-new" => {
+                fields.host_keys = Some(HostKeys::AcceptNew)
+            }
             "stricthostkeychecking" if value == "no" => fields.host_keys = Some(HostKeys::Ignore),
             "userknownhostsfile" if value != "/dev/null" => {
                 fields.known_hosts = Some(value.into());
@@ -255,9 +302,6 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
             _ => {}
         }
     }
-    // As in ssh, what is said of all holds for those that don't say otherwise.
-    let all = blocks.iter().find(|(name, _)| name == "*");
-    let all = all.map(|(_, fields)| fields.clone()).unwrap_or_default();
     let named = |at: usize| NodeId::numbered(at).to_string();
     let nodes: Vec<(String, Fields)> = match blocks.iter().any(|(name, _)| *name == named(1)) {
         true => (1..)
@@ -265,15 +309,20 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
             .collect(),
         // A pattern names no machine.
         false => blocks
-            .into_iter()
+            .iter()
             .filter(|(name, _)| !name.contains(['*', '?', '!', ' ']))
+            .cloned()
             .collect(),
     };
     let mut logins = Vec::new();
     for (number, (name, mut fields)) in (1..).zip(nodes) {
         // A block without a HostName is called by its own.
         fields.host.get_or_insert_with(|| name.clone());
-        let fields = fields.or(&all);
+        // What is said of a pattern holds for those that fit it and don't say otherwise.
+        let wider = blocks.iter().filter(|(patterns, _)| {
+            *patterns != name && is_among(&name, patterns.split_whitespace())
+        });
+        let fields = wider.fold(fields, |fields, (_, wider)| fields.or(wider));
         let login = login(NodeId::numbered(number), fields, home)
             .map_err(|what| Error::Failed(format!("{origin}: {name}: {what}")))?;
         logins.push(login);
@@ -391,5 +440,14 @@ Host controller
             error.to_string(),
             "vagrant ssh-config:1: expected Host before anything else"
         );
+    }
+
+    #[test]
+    fn identities_add_up_over_all_blocks_that_fit() {
+        let text = "Host db1\nIdentityFile /a\nIdentityFile = /b\nMatch user x\nPort 1\nHost db2\nHost db? !db2\nIdentityFile /c\n";
+        let logins = read(text, "config", &home()).unwrap();
+        assert_eq!(logins[0].keys, ["/a", "/b", "/c"].map(PathBuf::from));
+        assert_eq!(logins[0].port, 22);
+        assert!(logins[0].names_keys() && !logins[1].names_keys());
     }
 }

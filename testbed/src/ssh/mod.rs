@@ -5,6 +5,7 @@
 
 mod builds;
 mod deliver;
+mod known_hosts;
 mod parcel;
 mod preflight;
 mod pump;

@@ -3,11 +3,12 @@
 //! The library's sessions block, and one session does one thing at a time: each has a thread of its own, and whatever
 //! may happen at once gets a session of its own.
 
+use super::known_hosts::Known;
 use crate::remote::inventory::{HostKeys, Login};
 use crate::{Error, Result};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use nix::sys::socket::{setsockopt, sockopt};
-use ssh2::{CheckResult, ExtendedData, KnownHostFileKind, KnownHosts, MethodType, Session};
+use ssh2::{ExtendedData, MethodType, Session};
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::fs::DirBuilderExt;
@@ -55,7 +56,8 @@ pub(super) fn open_with_socket(login: &Login) -> Result<(Session, TcpStream)> {
     let mut session = Session::new().map_err(|error| failed(login, "start", error))?;
     session.set_timeout(SILENCE.as_millis() as u32);
     session.set_tcp_stream(stream);
-    let (known, kinds) = known_hosts(login, &session)?;
+    let known = known_hosts(login, &session)?;
+    let kinds = kinds(&known);
     if !kinds.is_empty() {
         let known_first: Vec<&str> = kinds.into_iter().chain(HOST_KEY_KINDS).collect();
         session
@@ -65,7 +67,10 @@ pub(super) fn open_with_socket(login: &Login) -> Result<(Session, TcpStream)> {
     session
         .handshake()
         .map_err(|error| failed(login, "the handshake", error))?;
-    check_host_key(login, &session, &known)?;
+    let (key, _) = session
+        .host_key()
+        .ok_or_else(|| failed(login, "the handshake", "it showed no host key"))?;
+    check_host_key(login, key, &known)?;
     authenticate(login, &session)?;
     Ok((session, socket))
 }
@@ -165,63 +170,60 @@ fn connect(login: &Login) -> Result<TcpStream> {
     Err(unreachable(last))
 }
 
-fn check_host_key(login: &Login, session: &Session, known: &KnownHosts) -> Result<()> {
-    if login.host_keys == HostKeys::Ignore {
-        return Ok(());
-    }
-    let file = &login.known_hosts;
-    let (key, _) = session
-        .host_key()
-        .ok_or_else(|| failed(login, "the handshake", "it showed no host key"))?;
-    let host = known_name(login);
-    match known.check(&host, key) {
-        CheckResult::Match => Ok(()),
-        CheckResult::NotFound if login.host_keys == HostKeys::AcceptNew => {
-            write_down(file, &host, key)
-                .map_err(|error| failed(login, &file.display().to_string(), error))
+fn check_host_key(login: &Login, key: &[u8], known: &Known) -> Result<()> {
+    let (file, host) = (login.known_hosts.display(), known_name(login));
+    let is_in = |keys: &[Vec<u8>]| keys.iter().any(|known| known == key);
+    let problem = match login.host_keys {
+        HostKeys::Ignore => return Ok(()),
+        _ if is_in(&known.revoked) => format!("is marked as revoked in {file}"),
+        _ if is_in(&known.keys) => return Ok(()),
+        _ if !known.keys.is_empty() => format!(
+            "is not the one in {file}: if the machine was made anew, remove the old one: ssh-keygen -f {file} \
+             -R '{host}'; if not, somebody else answers in its place"
+        ),
+        HostKeys::AcceptNew => {
+            return write_down(&login.known_hosts, &host, key)
+                .map_err(|error| failed(login, &file.to_string(), error));
         }
-        CheckResult::NotFound => Err(Error::Failed(format!(
-            "{}: its host key is not in {}: log in once by ssh, or let the inventory say host_keys: accept-new",
-            place(login),
-            file.display()
-        ))),
-        CheckResult::Mismatch => Err(Error::Failed(format!(
-            "{}: its host key is not the one in {}: if the machine was made anew, remove the old one: ssh-keygen -f {} \
-             -R '{host}'; if not, somebody else answers in its place",
-            place(login),
-            file.display(),
-            file.display()
-        ))),
-        CheckResult::Failure => Err(failed(login, "the host key", "it could not be compared")),
-    }
+        HostKeys::Strict if known.has_authority => format!(
+            "is not in {file}, and certificates of a @cert-authority can't be verified here: add the key itself, or let \
+             the inventory say host_keys: accept-new"
+        ),
+        HostKeys::Strict => format!(
+            "is not in {file}: log in once by ssh, or let the inventory say host_keys: accept-new"
+        ),
+    };
+    Err(Error::Failed(format!(
+        "{}: its host key {problem}",
+        place(login)
+    )))
 }
 
-/// The keys that are known, and the kinds of those of this machine: it is asked for one of them first, since a key of
-/// another kind would look like a changed one.
-fn known_hosts(login: &Login, session: &Session) -> Result<(KnownHosts, Vec<&'static str>)> {
+fn known_hosts(login: &Login, session: &Session) -> Result<Known> {
     let file = &login.known_hosts;
-    let at_file = |error: ssh2::Error| failed(login, &file.display().to_string(), error);
-    let mut known = session.known_hosts().map_err(at_file)?;
-    if login.host_keys != HostKeys::Ignore && file.exists() {
-        known
-            .read_file(file, KnownHostFileKind::OpenSSH)
-            .map_err(at_file)?;
+    if login.host_keys == HostKeys::Ignore || !file.exists() {
+        return Ok(Known::default());
     }
-    let mut kinds = Vec::new();
-    for host in known.hosts().map_err(at_file)? {
-        let key = BASE64_STANDARD.decode(host.key()).unwrap_or_default();
-        if matches!(known.check(&known_name(login), &key), CheckResult::Match) {
-            kinds.extend(match kind_of(&key) {
-                Some("ssh-ed25519") => vec!["ssh-ed25519"],
-                Some("ecdsa-sha2-nistp256") => vec!["ecdsa-sha2-nistp256"],
-                Some("ecdsa-sha2-nistp384") => vec!["ecdsa-sha2-nistp384"],
-                Some("ecdsa-sha2-nistp521") => vec!["ecdsa-sha2-nistp521"],
-                Some("ssh-rsa") => vec!["rsa-sha2-512", "rsa-sha2-256", "ssh-rsa"],
-                _ => Vec::new(),
-            });
-        }
-    }
-    Ok((known, kinds))
+    let text =
+        std::fs::read(file).map_err(|error| failed(login, &file.display().to_string(), error))?;
+    Ok(Known::of(
+        &String::from_utf8_lossy(&text),
+        &known_name(login),
+        session,
+    ))
+}
+
+/// Those of [`HOST_KEY_KINDS`] of which a key is known.
+fn kinds(known: &Known) -> Vec<&'static str> {
+    let is_known = |kind: &&str| {
+        let kind = if kind.contains("rsa") {
+            "ssh-rsa"
+        } else {
+            kind
+        };
+        known.keys.iter().any(|key| kind_of(key) == Some(kind))
+    };
+    HOST_KEY_KINDS.into_iter().filter(is_known).collect()
 }
 
 /// The first string of a public key (RFC 4253, section 6.6).
@@ -240,7 +242,10 @@ fn write_down(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
             .create(folder)?;
     }
     let kind = kind_of(key).ok_or_else(|| std::io::Error::other("a key of no kind"))?;
-    let line = format!("{host} {kind} {}\n", BASE64_STANDARD.encode(key));
+    let is_unended =
+        std::fs::read(file).is_ok_and(|text| text.last().is_some_and(|last| *last != b'\n'));
+    let end = if is_unended { "\n" } else { "" };
+    let line = format!("{end}{host} {kind} {}\n", BASE64_STANDARD.encode(key));
     let mut file = std::fs::OpenOptions::new()
         .create(true)
         .append(true)
@@ -256,7 +261,7 @@ fn known_name(login: &Login) -> String {
     }
 }
 
-/// Tries the keys of the inventory first if it names one, else those of the agent: a server takes a few attempts only.
+/// Tries the keys of the inventory first if it names any, else those of the agent: a server takes a few attempts only.
 fn authenticate(login: &Login, session: &Session) -> Result<()> {
     let mut tried = Vec::new();
     let by_files = |tried: &mut Vec<String>| {
@@ -265,8 +270,7 @@ fn authenticate(login: &Login, session: &Session) -> Result<()> {
             .iter()
             .any(|key| by_file(login, session, key, tried))
     };
-    let named = login.keys.len() == 1;
-    let accepted = match named {
+    let accepted = match login.names_keys() {
         true => by_files(&mut tried) || by_agent(login, session, &mut tried),
         false => by_agent(login, session, &mut tried) || by_files(&mut tried),
     };
@@ -287,7 +291,7 @@ fn authenticate(login: &Login, session: &Session) -> Result<()> {
 
 fn by_file(login: &Login, session: &Session, key: &Path, tried: &mut Vec<String>) -> bool {
     if !key.exists() {
-        if login.keys.len() == 1 {
+        if login.names_keys() {
             tried.push(format!("{}, which does not exist", key.display()));
         }
         return false;
@@ -327,4 +331,52 @@ fn by_agent(login: &Login, session: &Session, tried: &mut Vec<String>) -> bool {
     }
     tried.push(format!("{} identities of the ssh agent", identities.len()));
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::remote::inventory::{self, Home};
+
+    #[test]
+    fn a_new_key_is_stored_and_a_changed_or_revoked_one_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let home = Home {
+            user: "me".into(),
+            folder: folder.path().into(),
+        };
+        let hosts = "hosts: [{host: a, known_hosts: ~/known}]";
+        let login = inventory::parse(hosts, "hosts", &home).unwrap().remove(0);
+        let check = |host_keys, key: &[u8]| {
+            let login = Login {
+                host_keys,
+                ..login.clone()
+            };
+            let known = known_hosts(&login, &Session::new().unwrap()).unwrap();
+            check_host_key(&login, key, &known).map_err(|error| error.to_string())
+        };
+        let [key, other, revoked] = [b"\0\0\0\x01k1", b"\0\0\0\x01k2", b"\0\0\0\x01k3"];
+        let text = format!(
+            "@cert-authority * k AA==\n@revoked * k {}",
+            BASE64_STANDARD.encode(revoked)
+        );
+        std::fs::write(&login.known_hosts, text).unwrap();
+        assert!(
+            check(HostKeys::Strict, key)
+                .unwrap_err()
+                .contains("@cert-authority")
+        );
+        assert!(
+            check(HostKeys::AcceptNew, revoked)
+                .unwrap_err()
+                .contains("revoked")
+        );
+        assert_eq!(check(HostKeys::AcceptNew, key), Ok(()));
+        assert_eq!(check(HostKeys::Strict, key), Ok(()));
+        assert!(
+            check(HostKeys::AcceptNew, other)
+                .unwrap_err()
+                .contains("is not the one")
+        );
+    }
 }
