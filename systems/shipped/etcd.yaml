@@ -10,7 +10,7 @@ settings:
     default: 1000
     from: 100
     to: 1000000
-    help: log entries between two snapshots; etcd keeps 5,000 entries more, whatever this says
+    help: log entries between two snapshots; etcd keeps 5,000 entries more, and from 3.6 on about 5,100 whatever this says
     means: interval-entries
   serializable:
     default: false
@@ -53,10 +53,13 @@ server:
         applied: json.raftAppliedIndex
     - get: /metrics
       tells:
-        images-received: metric.etcd_network_snapshot_receive_success
+        # It appears with the first image.
+        images-received: metric.etcd_network_snapshot_receive_success|or-zero
         checkpoints-written: metric.etcd_debugging_snap_save_total_duration_seconds_count
   # It does not say where its log begins: after a snapshot, 5,000 entries before it are kept.
   keeps-entries: [5000, "{set.snapshot.count}"]
+  # Its log in memory is then cut every 100 entries.
+  keeps-entries-since: {"3.6": 5100}
   transfer:
     post: /v3/maintenance/transfer-leadership
     body: {targetID: "{target.id}"}
@@ -92,6 +95,4 @@ operations:
 
 fail:
   - {status: 400}
-  - {json.error: "etcdserver: too many requests"}
-  - {json.error: "raft: stopped"}
-  - {json.error: "etcdserver: unhealthy cluster"}
+  - {json.message: ["etcdserver: too many requests", "etcdserver: unhealthy cluster"]}

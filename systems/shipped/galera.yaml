@@ -9,7 +9,7 @@ settings:
   snapshot-isolation:
     default: true
     one-of: [true, false]
-    help: "innodb_snapshot_isolation; false: a transaction may overwrite what was committed after it had read, and updates are lost"
+    help: "innodb_snapshot_isolation, which needs MariaDB 10.11.8 or newer; false: a transaction may overwrite what was committed after it had read; true: updates may still be lost between servers"
   sync-wait: {default: 1, one-of: [0, 1], help: "wsrep_sync_wait; 0: reads don't wait for what other servers have committed"}
   flush: {default: 1, one-of: [0, 1, 2], help: "innodb_flush_log_at_trx_commit; 1: each commit is synced"}
 

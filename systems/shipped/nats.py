@@ -4,12 +4,15 @@ Argument: `leader` if reads are answered by the stream's leader, `any` if by any
 """
 import base64
 import json
+import os
 import socket
 import sys
 
 from lines import Refused, serve
 
 direct = sys.argv[1] == "any"
+# Another write was first, or (2.11 and newer) is under way.
+WRONG_LAST_SEQUENCE = (10071, 10164)
 
 
 class Connection:
@@ -19,8 +22,10 @@ class Connection:
         self.input = self.socket.makefile("rb")
         self.input.readline()
         self.number, self.has_stream = 0, False
+        # A subject of its own: servers deliver an answer to everybody who has subscribed to it.
+        self.inbox = f"_INBOX.{os.urandom(12).hex()}"
         options = {"verbose": False, "headers": True, "no_responders": True}
-        self.socket.sendall(f"CONNECT {json.dumps(options)}\r\nSUB answers.* 1\r\nPING\r\n".encode())
+        self.socket.sendall(f"CONNECT {json.dumps(options)}\r\nSUB {self.inbox}.* 1\r\nPING\r\n".encode())
         while self.input.readline().strip() != b"PONG":
             pass
 
@@ -45,7 +50,7 @@ class Connection:
     def ask(self, subject, data=b"", headers=""):
         """The headers and the body of the answer."""
         self.number += 1
-        answer = f"answers.{id(self)}-{self.number}"
+        answer = f"{self.inbox}.{self.number}"
         if headers:
             headers = f"NATS/1.0\r\n{headers}\r\n\r\n".encode()
             line = f"HPUB {subject} {answer} {len(headers)} {len(headers) + len(data)}\r\n".encode()
@@ -97,7 +102,7 @@ class Connection:
         answer = json.loads(body)
         if "error" not in answer:
             return True
-        if answer["error"]["err_code"] == 10071:
+        if answer["error"]["err_code"] in WRONG_LAST_SEQUENCE:
             return False
         raise RuntimeError(answer["error"]["description"])
 

@@ -5,7 +5,7 @@ package: nats-server python3
 port: 4222
 
 settings:
-  reads: {default: leader, one-of: [leader, any], help: "any: each server reads its own state, which may be old"}
+  reads: {default: leader, one-of: [leader, any], help: "who answers from its own state; that of any server may be old, and that of a leader for the 10 s until it notices that it is cut off"}
   sync: {default: late, one-of: [late, always], help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
 
 server:

@@ -68,10 +68,11 @@ server:
       tells: {leader: json.members.role=leader.name}
   # Patroni's lease has to run out before another server may lead.
   answers-within: 40s
+  # Patroni chooses the successor: in synchronous mode it refuses all but the synchronous standby.
   transfer:
     port: 8008
     post: /switchover
-    body: {leader: "{node}", candidate: "{target}"}
+    body: {leader: "{node}"}
 
 client:
   program: [python3, -S, postgresql.py, "{set.isolation}", "{set.reads}"]

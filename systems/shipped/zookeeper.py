@@ -1,4 +1,4 @@
-"""A client of one ZooKeeper server. Argument: `sync` if reads must be fresh, else anything."""
+"""A client of one ZooKeeper server. Argument: `sync` if it must catch up with its leader before each read, else anything."""
 import socket
 import struct
 import sys

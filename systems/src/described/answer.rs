@@ -9,7 +9,8 @@
 //! | `metric.NAME` | the sum of a metric over its labels, as Prometheus reads it |
 //! | `error` | the first word of an error reply of Redis |
 //!
-//! A place that is not there has no value. `|unbase64`, `|json` and `|words` read what stands there further.
+//! A place that is not there has no value. `|unbase64`, `|json` and `|words` read what stands there further;
+//! `|or-zero` takes no value for 0.
 
 use super::template::{Name, Names, Template, listed};
 use base64::Engine as _;
@@ -58,12 +59,14 @@ enum Reading {
     Unbase64,
     Json,
     Words,
+    OrZero,
 }
 
-const READINGS: [(&str, Reading); 3] = [
+const READINGS: [(&str, Reading); 4] = [
     ("unbase64", Reading::Unbase64),
     ("json", Reading::Json),
     ("words", Reading::Words),
+    ("or-zero", Reading::OrZero),
 ];
 
 /// What has to stand at places of an answer: at each of them one of some texts, or nothing.
@@ -159,9 +162,10 @@ impl Reading {
             return read.collect::<Result<_, _>>().map(Value::Array);
         }
         let Some(text) = plain(&value) else {
-            return Ok(Value::Null);
+            return Ok((self == Reading::OrZero).then_some(0).into());
         };
         match self {
+            Reading::OrZero => Ok(value),
             Reading::Unbase64 => {
                 let bytes = STANDARD.decode(text.as_bytes());
                 let text = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
@@ -493,6 +497,9 @@ mod tests {
         let error = "body.value".parse::<Place>().unwrap_err();
         assert!(error.contains("json.PATH"), "{error}");
         let error = "text|base64".parse::<Place>().unwrap_err();
-        assert!(error.ends_with("known: unbase64, json, words"), "{error}");
+        assert!(
+            error.ends_with("known: unbase64, json, words, or-zero"),
+            "{error}"
+        );
     }
 }

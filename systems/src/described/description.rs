@@ -119,10 +119,32 @@ pub struct Server {
     /// Numbers whose sum is how many entries a server keeps behind the last that it applied; for systems that don't
     /// tell their first log index.
     pub keeps_entries: Vec<Template>,
+    /// How many it keeps instead, from a version on.
+    pub keeps_entries_since: BTreeMap<String, u64>,
     /// From its start to its first answer, at the most.
     pub answers_within: Option<Within>,
     /// Tells the leader to hand over.
     pub transfer: Option<Ask>,
+}
+
+impl Server {
+    /// What `keeps-entries-since` says of a server that prints this line as its version.
+    pub(super) fn kept_by(&self, version: &str) -> Option<u64> {
+        let numbers = |word: &str| -> Vec<u64> {
+            word.split('.')
+                .map_while(|number| number.parse().ok())
+                .collect()
+        };
+        let words = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
+        let version = words.map(numbers).find(|numbers| numbers.len() > 1)?;
+        let all = self
+            .keeps_entries_since
+            .iter()
+            .map(|(since, kept)| (numbers(since), *kept));
+        all.filter(|(since, _)| !since.is_empty() && *since <= version)
+            .max()
+            .map(|(_, kept)| kept)
+    }
 }
 
 /// A time with its unit.

@@ -66,6 +66,8 @@ pub struct Described {
     tested: PathBuf,
     /// Keeps no connection, so that a healed network is not mistaken for a cut one.
     http: reqwest::Client,
+    /// Log entries that this version keeps, if the description names it.
+    kept: std::sync::OnceLock<Option<u64>>,
     processes: Processes,
     deployment: Deployment,
     clients: Arc<lines::Programs>,
@@ -99,6 +101,7 @@ impl Described {
         };
         Ok(Self {
             description,
+            kept: Default::default(),
             processes: Processes::of(&description.system),
             deployment: Deployment::new(description, settings.clone()),
             clients: Arc::new(lines::Programs::new(description, &settings)?),
@@ -418,6 +421,13 @@ impl Monitor for Described {
     }
 
     fn entries_kept(&self) -> Option<u64> {
+        let server = &self.description.server;
+        let by_version = || server.kept_by(&programs::version(self.description, &self.program)?);
+        if !server.keeps_entries_since.is_empty()
+            && let Some(kept) = self.kept.get_or_init(by_version)
+        {
+            return Some(*kept);
+        }
         let settings = self.deployment.settings.lock();
         let names = description::Settings(&settings);
         let numbers = self.description.server.keeps_entries.iter();

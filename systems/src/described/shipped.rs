@@ -69,7 +69,12 @@ impl Shipped {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{answer::ServerAnswer, description::Settings, status::Words};
     use super::*;
+    use std::collections::BTreeSet;
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+    use std::process::{Command, Stdio};
 
     #[test]
     fn every_shipped_description_can_be_read_and_has_the_name_of_its_file() {
@@ -90,5 +95,106 @@ mod tests {
             );
         }
         assert_eq!(all().len(), ALL.len());
+    }
+
+    fn named(system: &str) -> &'static Description {
+        all().iter().find(|one| one.system == system).unwrap()
+    }
+
+    #[test]
+    fn etcd_is_understood_in_old_and_new_versions() {
+        let (etcd, names) = (named("etcd"), Settings(&Default::default()));
+        let answer = |status, text: &str| ServerAnswer::of_text(Some(status), text.into());
+        for (message, is_definite) in [("too many requests", true), ("request timed out", false)] {
+            let answer = answer(503, &format!(r#"{{"message":"etcdserver: {message}"}}"#));
+            assert_eq!(
+                etcd.fail.0.iter().any(|fail| fail.hold(&answer, &names)),
+                is_definite
+            );
+        }
+        for (metrics, images) in [
+            ("up 1", 0),
+            ("etcd_network_snapshot_receive_success{From=\"a\"} 2", 2),
+        ] {
+            let mut words = Words::default();
+            words.add(&etcd.server.status.0[1], &answer(200, metrics), &names);
+            assert_eq!(words.status.snapshots_installed, Some(images));
+        }
+        for (version, kept) in [
+            ("3.5.21", None),
+            ("3.6.0-rc.1", Some(5100)),
+            ("3.10.2", Some(5100)),
+        ] {
+            assert_eq!(
+                etcd.server.kept_by(&format!("etcd Version: {version}")),
+                kept
+            );
+        }
+    }
+
+    #[test]
+    fn patroni_is_not_told_whom_to_hand_over_to() {
+        let transfer = format!("{:?}", named("postgresql").server.transfer);
+        assert!(
+            transfer.contains("leader") && !transfer.contains("candidate"),
+            "{transfer}"
+        );
+    }
+
+    /// A server of NATS that holds 1 and refuses a write with this code. Gives what its client subscribed to.
+    fn nats(listener: &TcpListener, code: u32) -> String {
+        let (stream, _) = listener.accept().unwrap();
+        let say = |text: &str| {
+            (&stream)
+                .write_all(format!("{text}\r\n").as_bytes())
+                .unwrap()
+        };
+        say("INFO {}");
+        let mut subscribed = String::new();
+        for line in BufReader::new(&stream).lines().map_while(|line| line.ok()) {
+            let answer = |to: &str, body: &str| {
+                assert!(to.starts_with(subscribed.trim_end_matches('*')));
+                say(&format!("MSG {to} 1 {}\r\n{body}", body.len()));
+            };
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["SUB", subject, _] => subscribed = subject.to_owned(),
+                ["PING"] => say("PONG"),
+                ["PUB", _, to, _] => answer(to, r#"{"message":{"data":"MQ==","seq":4}}"#),
+                ["HPUB", _, to, ..] => answer(
+                    to,
+                    &format!(r#"{{"error":{{"err_code":{code},"description":"no"}}}}"#),
+                ),
+                _ => {}
+            }
+        }
+        subscribed
+    }
+
+    #[test]
+    fn a_client_of_nats_hears_its_own_answers_only_and_knows_definite_refusals() {
+        let mut subjects = BTreeSet::new();
+        for (code, outcome) in [(10071, "fail"), (10164, "fail"), (10008, "info")] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let request = serde_json::json!({
+                "id": 1, "f": "cas", "key": 1, "value": [1, 2], "deadline_ms": 60_000,
+                "address": listener.local_addr().unwrap(), "addresses": {},
+            });
+            let program = concat!(env!("CARGO_MANIFEST_DIR"), "/shipped/nats.py");
+            let client = Command::new("python3")
+                .args(["-SB", program, "leader"])
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn();
+            let Ok(mut client) = client else {
+                assert_ne!(std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref(), Ok("all"));
+                return println!("skipped: no python3");
+            };
+            let server = std::thread::spawn(move || nats(&listener, code));
+            writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
+            let answer: serde_json::Value =
+                serde_json::from_slice(&client.wait_with_output().unwrap().stdout).unwrap();
+            assert_eq!(answer["type"], outcome, "{answer}");
+            assert!(subjects.insert(server.join().unwrap()), "{subjects:?}");
+        }
     }
 }
