@@ -19,6 +19,7 @@ use testbed::NodeId;
 const ORDER_LIMIT: Duration = Duration::from_secs(12);
 /// Bounds the wait for another leader, and the one for a cluster that follows it.
 const WAIT_LIMIT: Duration = Duration::from_secs(5);
+const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
 const POLL_PAUSE: Duration = Duration::from_millis(20);
 
 pub static DEFINITION: Definition = Definition {
@@ -69,10 +70,22 @@ impl Nemesis for Transfer {
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let old = &aim.nodes[0];
         self.ordered = true;
-        let at = ctx.clock.now();
-        ctx.admin()?
-            .transfer_leadership(aim.heir.as_ref(), ORDER_LIMIT)
-            .await?;
+        let began = tokio::time::Instant::now();
+        // An order that was refused did nothing, so it is no part of the outage.
+        let at = loop {
+            let at = ctx.clock.now();
+            match ctx
+                .admin()?
+                .try_transfer(aim.heir.as_ref(), ORDER_LIMIT)
+                .await?
+            {
+                None => break at,
+                Some(refusal) if began.elapsed() > ORDER_LIMIT => {
+                    return Err(Error::Failed(refusal));
+                }
+                Some(_) => tokio::time::sleep(REFUSAL_PAUSE).await,
+            }
+        };
         let handed_over = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
             let Some(leader) = view.leader().filter(|leader| *leader != old) else {
                 return Err(Error::NoEffect(format!(

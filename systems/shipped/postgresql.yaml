@@ -73,6 +73,8 @@ server:
     port: 8008
     post: /switchover
     body: {leader: "{node}"}
+    # For some seconds after a switchover there is none.
+    fail: {status: 412}
 
 client:
   program: [python3, -S, postgresql.py, "{set.isolation}", "{set.reads}"]

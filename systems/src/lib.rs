@@ -206,6 +206,12 @@ pub trait Admin: Send + Sync {
     /// Asks the leader to hand over to the server of this node, or to any. Returns when the leader has agreed;
     /// who leads then is to be looked at.
     async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()>;
+
+    /// The same; gives the refusal of a leader that has done nothing, and may agree later.
+    async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
+        self.transfer_leadership(to, limit).await.map(|()| None)
+    }
+
     /// Takes the server of a node out of the cluster. Returns when that is committed; the server may go on.
     async fn remove_member(&self, node: &NodeId, limit: Duration) -> Result<()>;
     /// Takes the server of a node into the cluster. Returns when that is committed.

@@ -50,6 +50,8 @@ pub(crate) enum Fault {
     NoLeader,
     /// Whoever is told to hand over keeps leading.
     NoHandOver,
+    /// The leader says that it can't hand over yet.
+    RefusesHandOver,
     /// Whoever is removed stays a member.
     NoRemovals,
     /// A server without data is sent only what had changed.

@@ -141,6 +141,21 @@ impl Monitor for FakeSystem {
 
 #[async_trait]
 impl Admin for FakeSystem {
+    async fn try_transfer(
+        &self,
+        to: Option<&NodeId>,
+        limit: Duration,
+    ) -> systems::Result<Option<String>> {
+        {
+            let mut state = self.0.lock();
+            if state.has(Fault::RefusesHandOver) {
+                state.note("refused".to_owned());
+                return Ok(Some("no standby yet".into()));
+            }
+        }
+        self.transfer_leadership(to, limit).await.map(|()| None)
+    }
+
     async fn transfer_leadership(
         &self,
         to: Option<&NodeId>,

@@ -152,6 +152,14 @@ async fn a_leader_that_does_not_hand_over_fails_the_fault() {
     assert_eq!(trial.summary.unhealed.len(), 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_refuses_to_hand_over_is_asked_again_for_a_while() {
+    let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
+    let trial = trial(&plan, &[Fault::RefusesHandOver], None).await;
+    assert!(trial.cluster.done().matches("refused").count() > 1);
+    assert_eq!(trial.summary.failed[0].1, "no standby yet");
+}
+
 fn slow_link(quality: Quality, target: Target) -> PlannedFault {
     PlannedFault {
         variant: Some(Variant::SlowLink(quality)),

@@ -439,6 +439,11 @@ impl Monitor for Described {
 #[async_trait]
 impl Admin for Described {
     async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
+        let refusal = self.try_transfer(to, limit).await?;
+        refusal.map_or(Ok(()), |why| Err(Error::Failed(why)))
+    }
+
+    async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
         let Some(ask) = &self.description.server.transfer else {
             return Err(self.can_t("hand over"));
         };
@@ -458,10 +463,21 @@ impl Admin for Described {
         };
         let heir = to.or_else(others).cloned();
         let names = self.deployment.on(&leader)?.with_target(heir);
-        self.ask(ask, &names, limit)
+        let mut connections = Connections::through(self.http.clone());
+        let said = |why: String| format!("{leader} does not hand over: {why}");
+        match ask
+            .send(&mut connections, names.server(ask.port), &names, limit)
             .await
-            .map(drop)
-            .map_err(|why| Error::Failed(format!("{leader} does not hand over: {why}")))
+        {
+            Ok(answer) if ask.done(&answer, &names) => Ok(None),
+            Ok(answer) if ask.fail.0.iter().any(|fail| fail.hold(&answer, &names)) => {
+                Ok(Some(said(answer.in_short())))
+            }
+            Ok(answer) => Err(Error::Failed(said(answer.in_short()))),
+            Err(
+                crate::request::Failure::Definite(why) | crate::request::Failure::Indefinite(why),
+            ) => Err(Error::Failed(said(why.to_string()))),
+        }
     }
 
     async fn remove_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
