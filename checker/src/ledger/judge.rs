@@ -56,6 +56,7 @@ pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgem
         // Without a final read, the longest read is what the others are compared with.
         let finals = list.final_reads();
         let last = finals.iter().copied().max_by_key(|read| read.items.len());
+        let last = last.map(|last| list.extended(last));
         if let Some(last) = last {
             judge_final(key, list, last, &mut figures, &mut cases);
             live(life, key, list, &finals, last);

@@ -62,6 +62,18 @@ impl List<'_> {
         reads.reverse();
         reads
     }
+
+    /// A final read, or the longest that may have come after it and goes on from it: an append of unknown outcome may take
+    /// effect between the two.
+    pub fn extended<'l>(&'l self, last: &'l Read<'l>) -> &'l Read<'l> {
+        let later = self.reads.iter().filter(|read| {
+            read.completed_at > last.invoked_at && read.items.starts_with(last.items)
+        });
+        later
+            .chain([last])
+            .max_by_key(|read| read.items.len())
+            .unwrap_or(last)
+    }
 }
 
 /// Collects the lists of a history; an error says why it can't be judged.
