@@ -469,7 +469,7 @@ impl Report {
     fn say(&mut self, step: &str, text: &str) {
         match self.json {
             true => self.lines.push(json!({"step": step, "text": text})),
-            false => say(format_args!("{text}")),
+            false => text.lines().for_each(|line| say(format_args!("{line}"))),
         }
     }
 

@@ -173,7 +173,8 @@ fn definitions(results: &Results) -> Block {
             "first success",
             format!(
                 "until the first answer to a probe that was meant and sent after t0 and follows a failure caused by the \
-                 fault, on the nodes that were not hit (on all nodes, if the majority was). Connections that were kept open \
+                 fault, on the nodes that were not hit (on all nodes, if the majority was, or if no other served). \
+                 Connections that were kept open \
                  and connections opened afresh are told apart, because a cut stalls an open TCP connection for longer than \
                  the cut itself. Known to {probes}, the time between two probes; shorter is shown as < {probes}."
             ),
