@@ -145,7 +145,7 @@ fn a_try_keeps_its_logs_until_the_next_says_what_it_waits_for_and_leaves_nothing
         command.env("TMPDIR", tmp.path());
         command
     };
-    let crashes = described("start: [sh, -c, 'echo panic: no port; seq 99; exit 2']");
+    let crashes = described("start: [sh, -c, 'sleep 1; echo panic: no port; seq 99; exit 2']");
     let said = String::from_utf8(command(&crashes).output().unwrap().stderr).unwrap();
     assert!(said.contains("panic: no port"), "{said}");
     let log = said

@@ -148,7 +148,11 @@ impl Described {
             names.keep(i, answer);
         }
         if self.description.server.status.0.is_empty() {
-            let server = names.server(None);
+            let server = match names.node().addr() {
+                // Clients go through a proxy there, which accepts connections whether a server does or not.
+                own if own.is_loopback() => (own, self.description.port).into(),
+                _ => names.server(None),
+            };
             ask::connect(server, limit)
                 .await
                 .map_err(|_| format!("no connection to {server}"))?;
