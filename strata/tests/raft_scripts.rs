@@ -619,3 +619,33 @@ fn an_image_within_the_log_does_not_cut_what_is_stored_beyond_it() {
         assert_eq!(raft.last_index(), index.max(5));
     }
 }
+
+/// A check of the quorum makes the leader forget who has answered. Looks that keep step with these checks must still find a
+/// successor, or a shard is never handed to its server.
+#[test]
+fn who_answers_could_take_over_at_every_tick_and_who_is_cut_off_soon_could_not() {
+    let after = |commands: &[&str], ticks: u32| {
+        let mut stage = Stage::default();
+        ["cluster 3", "elect n1"]
+            .iter()
+            .chain(commands)
+            .for_each(|line| stage.command(line));
+        for _ in 0..ticks {
+            stage.command("deliver");
+            stage.command("tick n1 1");
+        }
+        let leader = stage.servers.get_mut(&ServerId(1)).unwrap();
+        (
+            leader.could_lead(ServerId(2)),
+            leader.transfer(1, None).ok(),
+        )
+    };
+    for ticks in 0..25 {
+        assert_eq!(after(&[], ticks), (true, Some(ServerId(2))), "{ticks}");
+        assert_eq!(
+            after(&["cut n2"], 20 + ticks),
+            (false, Some(ServerId(3))),
+            "{ticks}"
+        );
+    }
+}

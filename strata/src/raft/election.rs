@@ -308,7 +308,7 @@ impl Raft {
     pub(super) fn check_quorum(&mut self) {
         let answered = self.has_quorum_with(|follower| follower.active);
         for follower in self.progress.values_mut() {
-            follower.active = false;
+            follower.was_active = std::mem::take(&mut follower.active);
         }
         if !answered {
             self.lost_majority();

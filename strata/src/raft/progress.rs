@@ -14,6 +14,8 @@ pub struct Progress {
     pub flow: Flow,
     /// Heard from since the last check of the quorum.
     pub active: bool,
+    /// Heard from between the two checks before.
+    pub was_active: bool,
     /// The newest heartbeat round that it answered.
     pub round: u64,
     /// The highest commit index that it was told of with entries, if that arrived.
@@ -46,10 +48,17 @@ impl Progress {
             next,
             flow: Flow::Probe { waiting: false },
             active: true,
+            was_active: false,
             round: 0,
             told: 0,
             image: None,
         }
+    }
+
+    /// Whether it was heard from lately. Right after a check of the quorum nobody is `active`, until the next heartbeat is
+    /// answered.
+    pub fn answers(&self) -> bool {
+        self.active || self.was_active
     }
 
     pub fn probe(&mut self) {

@@ -59,7 +59,7 @@ impl Raft {
         let is_quiet =
             self.transfer.is_none() && self.pending.is_none() && !self.members().is_joint();
         let keeps_up = self.progress.get(&id).is_some_and(|follower| {
-            follower.active
+            follower.answers()
                 && matches!(follower.flow, Flow::Replicate { .. })
                 && follower.image.is_none()
                 && follower.matched >= self.log.commit
@@ -70,10 +70,12 @@ impl Raft {
     /// The voter with the longest log among those that answer.
     pub(super) fn best_successor(&self) -> Option<ServerId> {
         let candidates = self.progress.iter().filter(|(id, follower)| {
-            follower.active && self.members().voters.contains(id) && follower.image().is_none()
+            follower.answers() && self.members().voters.contains(id) && follower.image().is_none()
         });
         candidates
-            .max_by_key(|(id, follower)| (follower.matched, std::cmp::Reverse(**id)))
+            .max_by_key(|(id, follower)| {
+                (follower.active, follower.matched, std::cmp::Reverse(**id))
+            })
             .map(|(&id, _)| id)
     }
 
