@@ -59,6 +59,12 @@ pub struct Spec {
     pub workloads: Vec<String>,
     /// Bytes that are written before the run, under keys that no workload uses.
     pub prefill: Size,
+    /// Writes over the keys of the prefill, after it: the state has a history then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overwrites: Option<u64>,
+    /// Do the upkeep that the system names, before and during the load. Unless given, only a tuning does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upkeep: Option<bool>,
     /// Bulk writes while the load goes on, besides those that are judged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub background: Option<Background>,
@@ -143,6 +149,8 @@ impl Default for Spec {
             nodes: 5,
             workloads: vec!["register".into(), "ledger".into()],
             prefill: Size(1 << 20),
+            overwrites: None,
+            upkeep: None,
             background: None,
             nemesis: ["kill", "pause", "partition", "lag"]
                 .map(String::from)
@@ -234,6 +242,12 @@ impl Spec {
             ),
             ("quiet", self.quiet.0.as_secs(), 0, 600),
             ("prefill", self.prefill.0 >> 20, 0, 16_384),
+            (
+                "overwrites",
+                self.overwrites.unwrap_or_default(),
+                0,
+                100_000_000,
+            ),
         ];
         within(&bounds)?;
         if let Some(background) = &self.background {

@@ -17,7 +17,7 @@ settings:
     one-of: [false, true]
     help: reads are answered from each server's own state, which may be old
   heartbeat.ms: {default: 50, from: 1, to: 10000, help: between two heartbeats of the leader}
-  election.ms: {default: 500, from: 10, to: 50000, help: without a heartbeat before a follower stands for election}
+  election.ms: {default: 500, from: 10, to: 50000, try: [1000], help: without a heartbeat before a follower stands for election; etcd's own default is 1000}
 
 server:
   version: [etcd, --version]
@@ -63,6 +63,18 @@ server:
   transfer:
     post: /v3/maintenance/transfer-leadership
     body: {targetID: "{target.id}"}
+
+# Far more often than in production (Kubernetes compacts every five minutes), as runs are short.
+upkeep:
+  compaction:
+    every: 10s
+    requests:
+      - {post: /v3/maintenance/status, body: {}, value: json.header.revision}
+      - {post: /v3/kv/compaction, body: {revision: "{value}"}}
+  defragmentation:
+    every: 60s
+    servers: each
+    requests: {post: /v3/maintenance/defragment, body: {}}
 
 operations:
   read:

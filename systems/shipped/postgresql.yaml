@@ -76,6 +76,10 @@ server:
     # For some seconds after a switchover there is none.
     fail: {status: 412}
 
+# Checkpoints come by `checkpoint.seconds`. Standbys refuse a vacuum, so it runs on the primary.
+upkeep:
+  vacuum: {every: 30s, command: [psql, "--host={addr}", --username=postgres, --command=VACUUM]}
+
 client:
   program: [python3, -S, postgresql.py, "{set.isolation}", "{set.reads}"]
   operations: [read, write, cas, append, list, txn]

@@ -9,6 +9,13 @@ port: 6379
 settings:
   appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when what is written is synced}
   save: {default: "", help: "when an image is written: SECONDS CHANGES, as in redis.conf; nothing: never", means: interval-seconds-changes}
+  auto-aof-rewrite-percentage:
+    default: 100
+    from: 0
+    to: 100000
+    help: "growth of the append-only file, from which Redis starts, until it is rewritten; 0: never"
+    means: interval-percent
+  auto-aof-rewrite-min-size: {default: 8mb, help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
   down-after.ms: {default: 1000, from: 100, to: 600000, help: without an answer before a Sentinel takes a server for down}
   min-replicas-to-write:
     default: 0
@@ -27,6 +34,8 @@ server:
       protected-mode no
       appendonly yes
       appendfsync {set.appendfsync}
+      auto-aof-rewrite-percentage {set.auto-aof-rewrite-percentage}
+      auto-aof-rewrite-min-size {set.auto-aof-rewrite-min-size}
       save "{set.save}"
       repl-diskless-sync-delay 0
       crash-memcheck-enabled no
@@ -63,6 +72,10 @@ server:
       leads: {json.0: "{addr}"}
       tells: {leader: json.0}
   transfer: {port: 26379, redis: [SENTINEL, FAILOVER, main]}
+
+upkeep:
+  # ERR: a rewrite is under way already.
+  rewrite: {every: 60m, servers: each, requests: {redis: [BGREWRITEAOF], ok: {error: [null, ERR]}}}
 
 operations:
   read: {redis: [GETEX, "{key}"], value: json}

@@ -104,6 +104,21 @@ pub trait System: Send + Sync {
     fn intervals(&self) -> Vec<IntervalSetting> {
         Vec::new()
     }
+    /// Other settings that may change how long a recovery takes, each with the values that are worth trying.
+    fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
+        Vec::new()
+    }
+    /// What operators do regularly to keep it in shape, such as compaction: the name of each task, and the time between two.
+    fn upkeep(&self) -> Vec<(&'static str, Duration)> {
+        Vec::new()
+    }
+    /// Performs one of those tasks.
+    async fn perform_upkeep(&self, task: &str) -> Result<()> {
+        Err(Error::Setting(format!(
+            "{} has no upkeep `{task}`",
+            self.name()
+        )))
+    }
     /// The server program, where it is not part of this one and was not named.
     fn program(&self) -> Option<&Path> {
         None

@@ -40,13 +40,17 @@ pub enum Unit {
     SecondsWithUnit,
     /// The same, and the setting wants besides how many changes there must be, which is one: `30 1`.
     SecondsAndChanges,
+    /// Bytes of log in percent of the last checkpoint.
+    Percent,
 }
 
 impl Unit {
+    /// Of a percentage: for each MiB of the state.
     pub fn interval(self, number: u64) -> Interval {
         match self {
             Unit::Entries => Interval::Entries(number),
             Unit::Bytes => Interval::Bytes(number),
+            Unit::Percent => Interval::Bytes(number.saturating_mul(1 << 20) / 100),
             Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => {
                 Interval::Seconds(number as f64)
             }

@@ -50,6 +50,9 @@ pub struct Test {
     /// End the load at the first violation: some are found while it goes on
     #[arg(long)]
     pub fail_fast: bool,
+    /// Do the store's upkeep, such as compaction, before and during the load
+    #[arg(long)]
+    pub upkeep: bool,
     /// Print the plan of faults and end
     #[arg(long)]
     pub plan: bool,
@@ -105,6 +108,7 @@ impl Test {
             spec.seed = self.seed;
         }
         spec.fail_fast |= self.fail_fast;
+        spec.upkeep = self.upkeep.then_some(true).or(spec.upkeep);
         if self.count == 0 {
             return Err(Failure::usage("--count 0: at least one run is needed"));
         }

@@ -58,7 +58,7 @@ impl Writers {
     }
 }
 
-fn keys(background: &Background, prefill: Size) -> u64 {
+pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
     match background.keys {
         0 => prefill.0.div_ceil(VALUE).max(LEAST_KEYS),
         keys => keys,

@@ -3,6 +3,7 @@
 
 use super::background::Writers;
 use super::faults::{self, ActiveFaults};
+use super::upkeep::Upkeep;
 use super::watchers::Watchers;
 use super::{online::Online, prefill, prepare::Prepared, ready};
 use crate::exit::{Failure, Result};
@@ -47,8 +48,13 @@ pub async fn run(
         () = super::warm::up(prepared) => {}
         _ = interrupted.wait_for(|happened| *happened) => {}
     }
+    let upkeep = Upkeep::of(prepared.system.as_ref(), &prepared.spec, progress);
+    upkeep.once().await;
     let mut run = Underway::begin(prepared, folder, stored, progress, interrupt).await?;
-    let summary = run.load(processes).await?;
+    let began = Instant::now();
+    let summary = upkeep
+        .beside(|| began.elapsed(), run.load(processes))
+        .await?;
     run.quiet(&summary).await;
     run.final_reads().await?;
     let remarks = run.end().await?;

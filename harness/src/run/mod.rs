@@ -3,7 +3,7 @@
 //! The folder is written as the run goes on, so whatever happens, what was recorded before it can be
 //! judged later with `shakedown analyze`.
 
-mod background;
+pub(crate) mod background;
 mod evidence;
 mod faults;
 pub mod judge;
@@ -16,6 +16,7 @@ pub mod prepare;
 pub mod program;
 pub mod ready;
 pub mod session;
+pub(crate) mod upkeep;
 pub mod vagrant;
 mod warm;
 pub mod watched;
@@ -36,7 +37,7 @@ use std::time::Duration;
 use testbed::Node;
 
 /// Limit for the cluster to come up and elect a leader: some systems take half a minute.
-const READY: Duration = Duration::from_secs(90);
+pub(crate) const READY: Duration = Duration::from_secs(90);
 
 /// Of a server's log that is brought from another machine, so many bytes at the most.
 const LOG_MOST: u64 = 64 << 20;

@@ -6,14 +6,16 @@
 use super::prepare::Prepared;
 use crate::exit::Result;
 use checker::{Key, Op, Outcome, Value};
-use std::sync::Arc;
+use futures::future::try_join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use systems::System;
+use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::FILLING;
 
 /// Bytes of one value.
-pub(super) const VALUE: u64 = 1_024;
+pub(crate) const VALUE: u64 = 1_024;
 /// Writers.
 const CLIENTS: usize = 16;
 /// After a write that did not succeed, before it is tried at the next node: there may be one alone that takes writes.
@@ -22,73 +24,138 @@ const PAUSE: Duration = Duration::from_millis(50);
 const PATIENCE: Duration = Duration::from_secs(20);
 const PATIENCE_PER_MIB: Duration = Duration::from_secs(2);
 
-/// Whether a system takes such values.
-pub(super) fn is_possible(system: &dyn systems::System) -> bool {
-    system.supports(&Op::Write {
-        key: Key::Int(FILLING),
-        value: Value::Text(filler(0, VALUE as usize).into()),
-    })
-}
-
-/// Writes about so many bytes. Why it was less, if it was.
+/// Writes about so many bytes, and then the overwrites of the spec. Why it was less, if it was.
 pub async fn run(prepared: &Prepared, bytes: u64) -> Result<Option<String>> {
-    let count = bytes.div_ceil(VALUE);
-    if !is_possible(prepared.system.as_ref()) {
+    let (system, spec) = (prepared.system.as_ref(), &prepared.spec);
+    if !takes_texts(system) {
         return Ok(Some(
             "left out, since this system can't be told to write texts".into(),
         ));
     }
-    let end = Instant::now() + PATIENCE + PATIENCE_PER_MIB * (bytes >> 20) as u32;
-    let next = Arc::new(AtomicU64::new(0));
-    let nodes = Arc::new(prepared.nodes());
-    let mut tasks = tokio::task::JoinSet::new();
-    for number in 0..CLIENTS {
-        let mut client = prepared
-            .system
-            .connect(&nodes[number % nodes.len()])
-            .await?;
-        let (next, nodes, system) = (next.clone(), nodes.clone(), prepared.system.clone());
-        let mut node = number;
-        let deadline = prepared.spec.deadline.0;
-        tasks.spawn(async move {
+    let mut writes = Writes::filling(bytes, spec.deadline.0);
+    writes.count += spec.overwrites.unwrap_or_default();
+    let patience = PATIENCE + PATIENCE_PER_MIB * ((writes.count * VALUE) >> 20) as u32;
+    let written = writes
+        .make(system, &prepared.nodes(), Instant::now() + patience)
+        .await?;
+    Ok(written.err())
+}
+
+pub(crate) fn takes_texts(system: &dyn System) -> bool {
+    system.supports(&Writes::filling(VALUE, Duration::ZERO).op(0))
+}
+
+/// A fixed number of writes, the same whenever they are made.
+pub(crate) struct Writes {
+    pub count: u64,
+    pub keys: u64,
+    /// So many at the beginning write one key after the other; the rest hit keys at random.
+    pub in_order: u64,
+    pub seed: u64,
+    pub bytes: usize,
+    pub clients: usize,
+    /// In a second; none: as fast as they are taken.
+    pub rate: Option<f64>,
+    pub deadline: Duration,
+    /// How many have been begun.
+    pub begun: AtomicU64,
+}
+
+/// How long each write took, in milliseconds; or why not all could be made.
+pub(crate) type Written = std::result::Result<Vec<f64>, String>;
+
+impl Writes {
+    /// Those that make a state of so many bytes.
+    pub fn filling(bytes: u64, deadline: Duration) -> Self {
+        let count = bytes.div_ceil(VALUE);
+        Self {
+            count,
+            keys: count,
+            in_order: count,
+            seed: 0,
+            bytes: VALUE as usize,
+            clients: CLIENTS,
+            rate: None,
+            deadline,
+            begun: AtomicU64::new(0),
+        }
+    }
+
+    fn op(&self, number: u64) -> Op {
+        let key = match number < self.in_order {
+            true => number,
+            false => workloads::seed::derive(self.seed ^ number, "key") % self.keys.max(1),
+        };
+        Op::Write {
+            key: Key::Int(FILLING + key as i64),
+            value: Value::Text(filler(self.seed ^ number, self.bytes).into()),
+        }
+    }
+
+    /// A write that fails is tried again until `end`.
+    pub async fn make(
+        &self,
+        system: &dyn System,
+        nodes: &[NodeId],
+        end: Instant,
+    ) -> Result<Written> {
+        let start = Instant::now();
+        let clients =
+            (0..self.clients).map(|number| self.client(system, nodes, number, start, end));
+        let all: std::result::Result<Vec<_>, _> =
+            try_join_all(clients).await?.into_iter().collect();
+        Ok(all.map(|latencies| latencies.concat()))
+    }
+
+    async fn client(
+        &self,
+        system: &dyn System,
+        nodes: &[NodeId],
+        mut node: usize,
+        start: Instant,
+        end: Instant,
+    ) -> Result<Written> {
+        let mut client = system.connect(&nodes[node % nodes.len()]).await?;
+        let mut latencies = Vec::new();
+        loop {
+            let at = self.begun.fetch_add(1, Ordering::Relaxed);
+            if at >= self.count {
+                return Ok(Ok(latencies));
+            }
+            if let Some(rate) = self.rate {
+                tokio::time::sleep_until(start + Duration::from_secs_f64(at as f64 / rate)).await;
+            }
+            let (op, sent) = (self.op(at), Instant::now());
             loop {
-                let at = next.fetch_add(1, Ordering::Relaxed);
-                if at >= count {
-                    return Ok(());
-                }
-                let op = Op::Write {
-                    key: Key::Int(FILLING + at as i64),
-                    value: Value::Text(filler(at, VALUE as usize).into()),
-                };
-                loop {
-                    match client.invoke(&op, deadline).await {
-                        Outcome::Ok(_) => break,
-                        Outcome::Fail(reason) | Outcome::Info(reason) => {
-                            if Instant::now() >= end {
-                                return Err((at, reason));
-                            }
-                            client.disconnect();
-                            tokio::time::sleep(PAUSE).await;
-                            node += 1;
-                            // One that can't be reached is told by the next write on the old connection.
-                            if let Ok(other) = system.connect(&nodes[node % nodes.len()]).await {
-                                client = other;
-                            }
-                        }
+                let reason = match client.invoke(&op, self.deadline).await {
+                    Outcome::Ok(_) => break,
+                    Outcome::Info(reason) if self.in_order == 0 => {
+                        // It may be in the log, which is not to get longer than `count`: another write is left out for it.
+                        self.begun.fetch_add(1, Ordering::Relaxed);
+                        reason
                     }
+                    Outcome::Fail(reason) | Outcome::Info(reason) => reason,
+                };
+                if Instant::now() >= end {
+                    let Self { count, bytes, .. } = self;
+                    return Ok(Err(format!(
+                        "only about {at} of {count} values of {bytes} bytes could be written in time: {reason}"
+                    )));
+                }
+                client.disconnect();
+                tokio::time::sleep(PAUSE).await;
+                node += 1;
+                // One that can't be reached is told by the next write on the old connection.
+                if let Ok(other) = system.connect(&nodes[node % nodes.len()]).await {
+                    client = other;
                 }
             }
-        });
+            // Only of a paced load do they say anything.
+            if self.rate.is_some() {
+                latencies.push(sent.elapsed().as_secs_f64() * 1e3);
+            }
+        }
     }
-    let mut given_up = None;
-    while let Some(done) = tasks.join_next().await {
-        given_up = given_up.or(done?.err());
-    }
-    Ok(given_up.map(|(at, reason)| {
-        format!(
-            "only about {at} of {count} values of {VALUE} bytes could be written in time: {reason}"
-        )
-    }))
 }
 
 /// A value of so many bytes that is different for every number.

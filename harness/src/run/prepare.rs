@@ -243,6 +243,25 @@ pub fn wanted(spec: &Spec) -> Result<Wanted> {
 }
 
 impl Checked {
+    /// The kinds of fault that a run in this environment has, and why it does without others of the usual ones.
+    pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {
+        let (mut kinds, mut missing) = (self.kinds.clone(), self.missing.clone());
+        if !self.any_faults {
+            return Ok((kinds, missing));
+        }
+        if let Some(why) = no_lag(&self.spec, self.system.as_ref()) {
+            kinds.retain(|kind| *kind != Kind::Lag);
+            missing.push(why);
+        }
+        let place = Surroundings {
+            name: environment.to_owned(),
+            ..place(&self.spec, wanted(&self.spec)?)
+        };
+        let (had, more) = nemesis::available(&kinds, &place, self.system.as_ref());
+        missing.extend(more);
+        Ok((had, missing))
+    }
+
     /// Builds the environment in `dir` and settles the plan.
     pub async fn prepare(
         self,
@@ -251,30 +270,16 @@ impl Checked {
         dir: &Path,
         progress: &Progress,
     ) -> Result<Prepared> {
+        let (kinds, missing) = self.faults_in(&choice.name)?;
+        for fault in &missing {
+            progress.note(&format!("left out, since it can't be had here: {fault}"));
+        }
         let Checked {
             mut spec,
             system,
-            mut kinds,
-            any_faults,
-            mut missing,
             binary,
+            ..
         } = self;
-        if any_faults {
-            if let Some(why) = no_lag(&spec, system.as_ref()) {
-                kinds.retain(|kind| *kind != Kind::Lag);
-                missing.push(why);
-            }
-            let place = Surroundings {
-                name: choice.name.clone(),
-                ..place(&spec, wanted(&spec)?)
-            };
-            let (had, more) = nemesis::available(&kinds, &place, system.as_ref());
-            kinds = had;
-            missing.extend(more);
-            for fault in &missing {
-                progress.note(&format!("left out, since it can't be had here: {fault}"));
-            }
-        }
         let most = (spec.rate as f64 * spec.time.0.as_secs_f64()) as u64;
         if most < spec.min_ops {
             progress.note(&format!(
@@ -285,7 +290,7 @@ impl Checked {
         for change in Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
             progress.note(&change);
         }
-        if !prefill::is_possible(system.as_ref()) && spec.background.take().is_some() {
+        if !prefill::takes_texts(system.as_ref()) && spec.background.take().is_some() {
             progress.note("background: left out, since this system can't be told to write texts");
         }
         let plan = plan(&spec, &kinds, seed)?;

@@ -80,6 +80,11 @@ impl Session {
         })
     }
 
+    /// The name of the environment.
+    pub fn environment(&self) -> &str {
+        &self.choice.name
+    }
+
     pub fn progress(&self) -> &Progress {
         &self.progress
     }

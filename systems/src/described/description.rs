@@ -6,6 +6,7 @@ use super::answer::{Conditions, Place};
 use super::ask::{Ask, Several};
 use super::operations;
 use super::template::{Name, Template};
+use super::upkeep::Upkeep;
 use crate::maelstrom::{self, Workload};
 use crate::{Error, Result, SettingDoc};
 use parking_lot::Mutex;
@@ -37,6 +38,8 @@ pub struct Description {
     pub settings: BTreeMap<String, Setting>,
     #[serde(default)]
     pub server: Server,
+    #[serde(default)]
+    pub upkeep: BTreeMap<String, Upkeep>,
     #[serde(default)]
     pub maelstrom: Option<Maelstrom>,
     #[serde(default)]
@@ -71,6 +74,9 @@ pub struct Setting {
     pub help: String,
     #[serde(default)]
     pub means: Option<Means>,
+    /// It may change how long a recovery takes: values that a tuning holds against the present one.
+    #[serde(default, rename = "try")]
+    pub to_try: Vec<Template>,
     /// For people.
     #[serde(skip)]
     default_text: String,
@@ -85,6 +91,8 @@ pub enum Means {
     IntervalEntries,
     IntervalBytes,
     IntervalSeconds,
+    /// The log grows by so many percent of the last checkpoint; 0 for never.
+    IntervalPercent,
     /// As Redis has it: seconds, then how many changes there must be, and perhaps more such pairs, of which the first
     /// is taken for the interval; nothing for never.
     IntervalSecondsChanges,
@@ -323,6 +331,16 @@ impl Description {
             setting
                 .accept(&default)
                 .map_err(at(&format!("settings.{name}.default")))?;
+            for value in &setting.to_try {
+                let accepted = value
+                    .fill(&Nothing)
+                    .and_then(|value| setting.accept(&value));
+                accepted.map_err(at(&format!("settings.{name}.try")))?;
+            }
+        }
+        for (name, task) in &self.upkeep {
+            task.check(&self.names(&[&NODE[..]]))
+                .map_err(at(&format!("upkeep.{name}")))?;
         }
         self.check_server()?;
         match (&self.client, self.operations.is_empty()) {
@@ -573,6 +591,13 @@ impl super::template::Names for Settings<'_> {
 }
 
 impl Setting {
+    pub(super) fn values_to_try(&self) -> Vec<String> {
+        let values = self.to_try.iter();
+        values
+            .filter_map(|value| value.fill(&Nothing).ok())
+            .collect()
+    }
+
     fn choices(&self) -> Vec<String> {
         let choices = self.one_of.iter();
         choices

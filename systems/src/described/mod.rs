@@ -10,6 +10,7 @@
 //! | `operations`, `client` | workloads' operations as requests |
 //! | `lines` | a client program in any language |
 //! | `status` | what servers say of themselves |
+//! | [`upkeep`] | what operators do regularly |
 
 mod answer;
 pub mod ask;
@@ -26,6 +27,7 @@ mod redis;
 pub mod shipped;
 mod status;
 pub mod template;
+pub mod upkeep;
 
 pub use description::Description;
 pub use programs::named_files;
@@ -226,7 +228,10 @@ impl System for Described {
     fn guarantees(&self) -> Guarantees {
         let settings = self.deployment.settings.lock();
         let interval = self.intervals().into_iter().find_map(|setting| {
-            let value = settings.get(setting.key)?;
+            // What a percentage comes to depends on the state.
+            let value = settings
+                .get(setting.key)
+                .filter(|_| setting.unit != Unit::Percent)?;
             if setting.never == Some(value) {
                 return Some(Interval::Never);
             }
@@ -245,6 +250,7 @@ impl System for Described {
             let unit = match setting.means? {
                 Means::IntervalEntries => Unit::Entries,
                 Means::IntervalBytes => Unit::Bytes,
+                Means::IntervalPercent => Unit::Percent,
                 Means::IntervalSeconds => Unit::Seconds,
                 Means::IntervalSecondsChanges => Unit::SecondsAndChanges,
             };
@@ -253,10 +259,34 @@ impl System for Described {
                 unit,
                 from: setting.from.unwrap_or(1).max(1),
                 to: setting.to.unwrap_or(1_000_000_000),
-                never: (unit == Unit::SecondsAndChanges).then_some(""),
+                never: match unit {
+                    Unit::SecondsAndChanges => Some(""),
+                    Unit::Percent => Some("0"),
+                    _ => None,
+                },
             })
         });
         intervals.collect()
+    }
+
+    fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
+        let settings = self.description.settings.iter();
+        let named = settings.map(|(key, setting)| (key.as_str(), setting.values_to_try()));
+        named.filter(|(_, values)| !values.is_empty()).collect()
+    }
+
+    fn upkeep(&self) -> Vec<(&'static str, Duration)> {
+        let tasks = self.description.upkeep.iter();
+        tasks
+            .map(|(name, task)| (name.as_str(), task.every.0))
+            .collect()
+    }
+
+    async fn perform_upkeep(&self, task: &str) -> Result<()> {
+        match self.description.upkeep.get(task) {
+            Some(task) => task.perform(self).await,
+            None => Err(self.can_t(&format!("do `{task}`"))),
+        }
     }
 
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {

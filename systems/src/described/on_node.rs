@@ -102,7 +102,7 @@ impl OnNode {
         })
     }
 
-    fn words(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
+    pub(super) fn words(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
         words.iter().map(|word| self.fill(word, field)).collect()
     }
 
@@ -143,7 +143,7 @@ impl OnNode {
     }
 
     /// Runs a command on the node to its end.
-    async fn run(&self, words: &[String]) -> Result<()> {
+    pub(super) async fn run(&self, words: &[String]) -> Result<()> {
         let (id, dir) = (self.node.id(), self.node.dir());
         let (log, code) = (dir.join("prepare.log"), dir.join("prepare.code"));
         // Its exit code is not told by the node: a shell writes it down.

@@ -200,6 +200,10 @@ impl System for Strata {
         settings::INTERVALS.to_vec()
     }
 
+    fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
+        vec![("load", vec!["first".into()])]
+    }
+
     fn settings(&self) -> Vec<SettingDoc> {
         settings::docs()
     }

@@ -109,6 +109,10 @@ mod tests {
                 "/$defs/ask/properties",
                 "{server: {form: {nothing: 1}}}".into(),
             ),
+            (
+                "/$defs/upkeep/properties",
+                "{upkeep: {a: {nothing: 1}}}".into(),
+            ),
             ("/$defs/client/properties", "{client: {nothing: 1}}".into()),
             (
                 "/properties/maelstrom/properties",
