@@ -47,7 +47,15 @@ pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>>
                 Err(error) if depth == 0 => return Some(Err(error).usage_at(&path)),
                 Err(error) => return Some(Err(error).harness_at(&path)),
             };
-            waiting.extend(below.into_iter().rev().map(|path| (path, depth + 1)));
+            // The servers' data of a tuning come and go.
+            let is_data = |path: &PathBuf| contents == Contents::Tuning && path.ends_with("states");
+            waiting.extend(
+                below
+                    .into_iter()
+                    .filter(|path| !is_data(path))
+                    .rev()
+                    .map(|path| (path, depth + 1)),
+            );
         }
         Some(Ok((path, contents)))
     })

@@ -15,7 +15,7 @@ pub mod records;
 pub mod report;
 
 pub use analysis::measure::{Results, measure, overall};
-pub use analysis::{measure, metrics, statistics};
+pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
 pub use records::folder::{Error, Folder};
 pub use records::recorded::{LedgerFigures, Marks, Method, Program, Recorded, Run};
@@ -49,7 +49,7 @@ pub mod sweep {
 pub mod tune {
     pub use crate::analysis::tune::*;
     pub use crate::records::tune::*;
-    pub use crate::report::tune::{document, page, text};
+    pub use crate::report::tune::{document, page, sentence, text};
 }
 
 #[cfg(test)]

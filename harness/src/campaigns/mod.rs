@@ -7,7 +7,7 @@
 //! | [`tune`] | runs where the answer could still change | a line of each run |
 //! | [`shrink`] | smaller versions of a run that failed | a line of each run |
 //! | [`bisect`] | one test with several versions of a store | a line of each run |
-//! | [`compare`] | two variants in turns | the runs themselves |
+//! | [`compare`] | two variants in turns | a line of each round |
 //!
 //! [`merge`] puts those together of which several machines made a [`part`] each. A run counts once its line is on the disk:
 //! whatever ends a campaign, it goes on from there. What they share beyond that is here.

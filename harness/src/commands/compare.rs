@@ -2,20 +2,22 @@
 
 use super::test::Test;
 use crate::campaigns;
-use crate::campaigns::compare::interleaved::{Pair, Variant};
-use crate::campaigns::compare::subject;
+use crate::campaigns::compare::interleaved::{Pair, Rounds, Store, Variant};
+use crate::campaigns::compare::{alike, subject};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, Pages, RunsFolder};
 use crate::run::{prepare, session};
+use crate::spec::Span;
 use clap::{Args, FromArgMatches as _};
-use results::compare;
+use results::compare::{self, Comparison};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use text::shell;
 
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// Base and new: two run folders or folders with runs. With --with: the runs of the base
+    /// Base and new: two run folders or folders with runs. With --with: the runs of the base. Or the folder of an --ab
+    /// comparison to go on with
     #[arg(
         value_name = "RUN",
         required_unless_present = "ab",
@@ -28,9 +30,12 @@ pub struct Compare {
     /// Run two variants in turns, each given as flags of `shakedown test` in one text
     #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], allow_hyphen_values = true)]
     pub ab: Option<Vec<String>>,
-    /// Runs of each variant
-    #[arg(long, default_value_t = 6, requires = "ab", value_parser = clap::value_parser!(u32).range(1..=1_000))]
-    pub repeats: u32,
+    /// Runs of each variant; default: 8, and more while recovery is undecided
+    #[arg(long, requires = "ab", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub repeats: Option<u32>,
+    /// The runs take no longer than this; of a folder: so much more
+    #[arg(long = "for", value_name = "TIME")]
+    pub time: Option<Span>,
     /// Seed of the first round
     #[arg(long, requires = "ab")]
     pub seed: Option<u64>,
@@ -49,12 +54,22 @@ pub struct Compare {
 }
 
 pub fn run(args: &Compare) -> Result<u8> {
-    match &args.ab {
-        Some(flags) => in_turns(args, &flags[0], &flags[1]),
-        None => {
+    match (&args.ab, args.paths.as_slice()) {
+        (Some(flags), _) => begin(args, &flags[0], &flags[1]),
+        (None, [folder]) if args.with.is_empty() && Store::is_one(folder) => resume(args, folder),
+        _ if args.time.is_some() => Err(Failure::usage(
+            "--for: only --ab, or the folder of such a comparison, makes runs",
+        )),
+        _ => {
+            // Histories are long; only the page and the JSON show what comes from them.
+            let recoveries = args.pages.html.is_some() || args.output.json;
+            let read = |paths| subject::side(&label(paths), paths, recoveries);
             let (base, new) = sides(args)?;
-            let (base, new) = (labelled(base), labelled(new));
-            finish(args, &base, &new, args.anyway, None)
+            finish(
+                args,
+                &subject::compared(read(base)?, read(new)?, args.anyway),
+                None,
+            )
         }
     }
 }
@@ -71,13 +86,8 @@ fn sides(args: &Compare) -> Result<(&[PathBuf], &[PathBuf])> {
     }
 }
 
-struct Labelled<'a> {
-    label: String,
-    paths: &'a [PathBuf],
-}
-
-fn labelled(paths: &[PathBuf]) -> Labelled<'_> {
-    let label = match paths {
+fn label(paths: &[PathBuf]) -> String {
+    match paths {
         [first, .., last] => format!(
             "{} to {} ({} paths)",
             first.display(),
@@ -86,13 +96,12 @@ fn labelled(paths: &[PathBuf]) -> Labelled<'_> {
         ),
         [one] => one.display().to_string(),
         [] => String::new(),
-    };
-    Labelled { label, paths }
+    }
 }
 
 /// What the flags of `shakedown test` in one text ask for. `letter` names the variant in errors and below the folder of the
-/// comparison.
-fn variant(flags: &str, letter: &str) -> Result<Variant> {
+/// comparison. With whether they say how long a run is, by a flag or by a file.
+fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
     let named = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
     let words = shell::split(flags).ok_or_else(|| named(&"a quote is not closed"))?;
     let command = clap::Command::new("test").no_binary_name(true);
@@ -112,68 +121,96 @@ fn variant(flags: &str, letter: &str) -> Result<Variant> {
     }
     let mut spec = test.resolve()?;
     spec.name = letter.to_owned();
-    Ok(Variant {
+    let variant = Variant {
         flags: flags.to_owned(),
         spec,
         binary: test.binary,
-    })
-}
-
-fn in_turns(args: &Compare, a: &str, b: &str) -> Result<u8> {
-    let pair = Pair {
-        a: variant(a, "a")?,
-        b: variant(b, "b")?,
     };
+    Ok((variant, test.time.is_some() || test.spec.is_some()))
+}
+
+fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
+    let ((a, a_has_time), (b, b_has_time)) = (variant(a, "a")?, variant(b, "b")?);
+    let (mut pair, keep_time) = (Pair { a, b }, a_has_time || b_has_time);
     session::within(&pair.decisive()?, args.output.quiet, async |session| {
-        let seed = args.seed.unwrap_or_else(prepare::fresh_seed);
-        let time = campaigns::stamp(jiff::Timestamp::now());
-        let folder = args.store.runs.join(format!("compare-{time}-{seed}"));
-        let paths = ["a", "b"].map(|letter| folder.join(letter));
-        session.progress().note(&format!(
-            "runs of both in {}; if this is interrupted: shakedown compare {} {} --anyway",
-            folder.display(),
-            paths[0].display(),
-            paths[1].display()
-        ));
-        pair.run(session, args.repeats, seed, &folder).await?;
-        session.progress().finish();
-        let side = |flags: &str, path| Labelled {
-            label: match flags.trim() {
-                "" => "the defaults".to_owned(),
-                flags => flags.to_owned(),
-            },
-            paths: std::slice::from_ref(path),
+        let rounds = Rounds {
+            left_out: alike::make_alike(&mut pair, session.environment(), keep_time)?,
+            programs: pair.programs()?,
+            pair,
+            seed: args.seed.unwrap_or_else(prepare::fresh_seed),
+            repeats: args.repeats,
+            budget_s: args.time.map(|time| time.0.as_secs_f64()),
         };
-        let (a, b) = (side(a, &paths[0]), side(b, &paths[1]));
-        finish(args, &a, &b, true, Some(&folder))
+        let time = campaigns::stamp(jiff::Timestamp::now());
+        let folder = args
+            .store
+            .runs
+            .join(format!("compare-{time}-{}", rounds.seed));
+        std::fs::create_dir_all(&folder).usage_at(&folder)?;
+        session.progress().note(&rounds.estimate());
+        in_turns(args, session, &rounds, &Store::at(&folder)).await
     })
 }
 
-/// Compares, shows and writes. `folder`: where the runs of an A/B comparison are, and its documents belong.
-fn finish(
+fn resume(args: &Compare, folder: &Path) -> Result<u8> {
+    let store = Store::at(folder);
+    let mut rounds = store.header().map_err(Failure::usage)?;
+    if let Some(more) = args.time {
+        let spent: f64 = store.lines()?.iter().map(|round| round.seconds).sum();
+        (rounds.repeats, rounds.budget_s) = (None, Some(spent + more.0.as_secs_f64()));
+    }
+    session::within(
+        &rounds.pair.decisive()?,
+        args.output.quiet,
+        async |session| in_turns(args, session, &rounds, &store).await,
+    )
+}
+
+async fn in_turns(
     args: &Compare,
-    base: &Labelled<'_>,
-    new: &Labelled<'_>,
-    intended: bool,
-    folder: Option<&Path>,
+    session: &session::Session,
+    rounds: &Rounds,
+    store: &Store,
 ) -> Result<u8> {
+    let _held = campaigns::hold(store.path())?;
+    store.settle(rounds)?;
+    let resume = shell::command(["shakedown", "compare", &store.path().to_string_lossy()]);
+    let progress = session.progress();
+    for what in &rounds.left_out {
+        progress.note(&format!("left out {what}"));
+    }
+    progress.note(&format!("if this is interrupted: {resume}"));
+    rounds.run(session, store).await?;
+    progress.finish();
+    let code = match store.lines()?.is_empty() {
+        true => exit::UNKNOWN,
+        false => finish(args, &rounds.comparison(store, true)?, Some(store.path()))?,
+    };
+    if session.interrupt().happened() {
+        eprintln!("interrupted; go on with: {}", text::shown::word(&resume));
+    }
+    Ok(code)
+}
+
+/// Shows and writes. `folder`: where the runs of an A/B comparison are, and its documents belong.
+fn finish(args: &Compare, comparison: &Comparison, folder: Option<&Path>) -> Result<u8> {
     let in_folder = |name: &str| folder.map(|folder| folder.join(name));
     let Pages { html, markdown } = args.pages.clone();
     let pages = Pages {
         html: html.or_else(|| in_folder("compare.html")),
         markdown: markdown.or_else(|| in_folder("compare.md")),
     };
-    // Histories are long; only the page and the JSON show what comes from them.
-    let recoveries = pages.html.is_some() || args.output.json;
-    let read = |side: &Labelled<'_>| subject::side(&side.label, side.paths, recoveries);
-    let comparison = subject::compared(read(base)?, read(new)?, intended);
-    if let Some(path) = in_folder("compare.json") {
-        std::fs::write(&path, serde_json::to_string_pretty(&comparison)?).usage_at(&path)?;
+    // Programs know it by either name.
+    for path in ["compare.json", "comparison.json"]
+        .into_iter()
+        .filter_map(in_folder)
+    {
+        std::fs::write(&path, serde_json::to_string_pretty(comparison)?).usage_at(&path)?;
     }
-    let said = compare::document(&comparison);
+    let said = compare::document(comparison);
     super::tell(
         &said,
-        &comparison,
+        comparison,
         (args.output, &pages),
         pages.html.as_deref(),
     )?;
@@ -188,7 +225,7 @@ mod tests {
     use super::*;
 
     fn refusal(a: &str, b: &str) -> String {
-        let pair = variant(a, "a").and_then(|a| variant(b, "b").map(|b| Pair { a, b }));
+        let pair = variant(a, "a").and_then(|(a, _)| variant(b, "b").map(|(b, _)| Pair { a, b }));
         let failure = pair.and_then(|pair| pair.decisive());
         let failure = failure.err().expect("it is refused");
         assert_eq!(failure.code(), exit::USAGE);

@@ -6,11 +6,11 @@ use crate::campaigns::tune::TuneEngine;
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Pages, RunsFolder};
 use crate::run::prepare::{self, Checked};
-use crate::run::{machine, session};
-use crate::spec::{Background, Size, Span, Spec};
+use crate::run::{machine, prefill, session};
+use crate::spec::{Background, Setting, Size, Span, Spec};
 use clap::Args;
 use results::sweep::{Durability, Scenario};
-use results::tune::{self, Answer, Outcome, Store, Tuning};
+use results::tune::{self, Answer, Design, Limits, Method, Outcome, Store, Tuning};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::IntervalSetting;
@@ -26,15 +26,30 @@ pub struct TuneArgs {
     /// A loss of power takes no more than this time of work; 0: not one acknowledged write
     #[arg(long, value_name = "TIME", value_parser = super::sweep::rpo)]
     pub rpo: Option<Span>,
+    /// No server takes more memory than this, for example 2GiB
+    #[arg(long, value_name = "SIZE")]
+    pub memory: Option<Size>,
+    /// 99 of 100 requests are answered within this time
+    #[arg(long, value_name = "TIME")]
+    pub p99: Option<Span>,
+    /// No server takes more of its disk than this
+    #[arg(long, value_name = "SIZE")]
+    pub disk: Option<Size>,
     /// What is recovered from: kill-all, power-loss, kill-leader, kill-follower or partition
     #[arg(long, value_name = "FAULT", default_value = "kill-all", value_parser = after)]
     pub after: Scenario,
     /// All of it takes no longer than this; of a folder: so much more
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
-    /// The setting to look for; default: the first that says how often the system checkpoints
+    /// The one setting to try; default: all that may change a recovery
     #[arg(long, value_name = "KEY")]
     pub vary: Option<String>,
+    /// Try these values of it, separated by commas, beside today's
+    #[arg(long, requires = "vary", value_delimiter = ',')]
+    pub values: Vec<String>,
+    /// Writes before each recovery, which bound the intervals that are tried; default: as many as the time allows
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
+    pub writes: Option<u64>,
     #[command(flatten)]
     pub deployment: Deployment,
     /// Fixes operations and the moments of faults
@@ -67,6 +82,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     let setting = setting(&checked, begun.as_ref().map(|(_, tuning)| tuning), args)?;
     if begun.is_none() {
         promised(args, &checked)?;
+        possible(args, &base)?;
     }
     session::within(&checked, args.output.quiet, async |session| {
         let store = match &begun {
@@ -101,20 +117,38 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
             path.display()
         )));
     }
-    if args.deployment.is_given() || args.vary.is_some() || args.seed.is_some() {
+    if args.deployment.is_given() || args.vary.is_some() || args.seed.or(args.writes).is_some() {
         return Err(Failure::usage(format!(
-            "{} has begun: only --rto, --rpo and --for can change",
+            "{} has begun: only --rto, --rpo, --memory, --p99, --disk and --for can change",
             path.display()
         )));
     }
     let mut tuning = Store::read(path).map_err(Failure::usage)?;
     if let Some(more) = args.time {
-        tuning.budget_s += more.0.as_secs_f64() - tuning.left_s().max(0.0);
+        tuning.budget_s += more.0.as_secs_f64() - tuning.left_s();
     }
     let target = target(args.rto, args.rpo);
     tuning.target.rto_ms = target.rto_ms.or(tuning.target.rto_ms);
     tuning.target.rpo_s = target.rpo_s.or(tuning.target.rpo_s);
+    tuning.limits = limits(args, tuning.limits);
+    if tuning.design.is_none() && tuning.limits != Limits::default() {
+        return Err(Failure::usage(format!(
+            "{} was begun by an earlier version: --memory, --p99 and --disk need a new tuning",
+            path.display()
+        )));
+    }
     Ok(tuning)
+}
+
+fn limits(args: &TuneArgs, before: Limits) -> Limits {
+    Limits {
+        memory_bytes: args.memory.map(|size| size.0).or(before.memory_bytes),
+        p99_ms: args
+            .p99
+            .map(|time| time.0.as_secs_f64() * 1e3)
+            .or(before.p99_ms),
+        disk_bytes: args.disk.map(|size| size.0).or(before.disk_bytes),
+    }
 }
 
 /// The load of all runs. Without a file: writes that fill the log, as fast as two cores take them with room to spare.
@@ -138,6 +172,7 @@ fn base(args: &TuneArgs) -> Result<Spec> {
         },
     };
     spec.name = "tune".into();
+    spec.upkeep.get_or_insert(true);
     // What is broken, and when, is for each run to say.
     spec.nemesis.clear();
     spec.schedule.clear();
@@ -146,10 +181,15 @@ fn base(args: &TuneArgs) -> Result<Spec> {
     Ok(spec)
 }
 
-/// The setting that is looked for.
+/// The interval that is named, or else the usual one.
 fn setting(checked: &Checked, begun: Option<&Tuning>, args: &TuneArgs) -> Result<IntervalSetting> {
     let settings = checked.system.intervals();
     let wanted = begun.map(|tuning| &tuning.setting).or(args.vary.as_ref());
+    let others = checked.system.recovery_settings();
+    let is_other =
+        |key: &str| !args.values.is_empty() || others.iter().any(|(other, _)| *other == key);
+    let wanted =
+        wanted.filter(|key| settings.iter().any(|setting| setting.key == *key) || !is_other(key));
     let found = match wanted {
         Some(key) => settings.iter().find(|setting| setting.key == key),
         None => settings.first(),
@@ -163,7 +203,7 @@ fn setting(checked: &Checked, begun: Option<&Tuning>, args: &TuneArgs) -> Result
                  interval-entries`"
             ),
             (Some(key), _) => format!(
-                "--vary {key}: no interval of {name}; its intervals are {}",
+                "--vary {key}: no interval of {name}; its intervals are {}. Of another setting, name the --values to try",
                 keys.join(", ")
             ),
             (None, _) => unreachable!("the first of some settings was found"),
@@ -173,7 +213,7 @@ fn setting(checked: &Checked, begun: Option<&Tuning>, args: &TuneArgs) -> Result
 
 /// A target that the other settings can't keep is refused before anything runs.
 fn promised(args: &TuneArgs, checked: &Checked) -> Result<()> {
-    if args.rto.is_none() {
+    if args.rto.is_none() && limits(args, Limits::default()) == Limits::default() {
         return Err(Failure::usage(
             "--rto is missing: the time that recoveries may take, for example --rto 2s",
         ));
@@ -191,6 +231,94 @@ fn promised(args: &TuneArgs, checked: &Checked) -> Result<()> {
         ))),
         _ => Ok(()),
     }
+}
+
+/// Values and writes that can't be tried are refused before anything runs.
+fn possible(args: &TuneArgs, base: &Spec) -> Result<()> {
+    for (key, value) in args.vary.iter().cycle().zip(&args.values) {
+        let mut spec = base.clone();
+        spec.settings.insert(key.clone(), Setting(value.clone()));
+        prepare::check(spec, args.binary.clone()).map_err(|failure| failure.of("--values"))?;
+    }
+    let keys = base.prefill.0 / prefill::VALUE;
+    match args.writes {
+        Some(writes) if fixes_prefill(args) && writes < keys + keys / 10 => {
+            Err(Failure::usage(format!(
+                "--writes {writes}: the prefill of {} takes {keys} already; a tenth more is needed at least",
+                base.prefill
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn fixes_prefill(args: &TuneArgs) -> bool {
+    args.from.is_some() || args.deployment.prefill.is_some()
+}
+
+/// What is known of the design before anything has run.
+fn design(args: &TuneArgs, checked: &Checked, folder: &Path) -> Result<Design> {
+    let (system, spec) = (checked.system.as_ref(), &checked.spec);
+    let can_restart = args.after == Scenario::KillAll
+        && !prepare::wanted(spec)?.elsewhere()
+        && prefill::takes_texts(system)
+        && system.archive().is_none_or(|archive| archive.is_in_run());
+    let mut conditions = system.versions();
+    conditions.push(("nodes".into(), spec.nodes.to_string()));
+    let upkeep = Vec::from_iter(
+        system
+            .upkeep()
+            .iter()
+            .map(|(task, every)| format!("{task} every {}", Span(*every))),
+    );
+    if spec.upkeep == Some(true) && !upkeep.is_empty() {
+        conditions.push((
+            "upkeep".into(),
+            format!("after the prefill, then {}", upkeep.join(", ")),
+        ));
+    }
+    let flags = [
+        ("--rto", args.rto.map(|time| time.to_string())),
+        ("--memory", args.memory.map(|size| size.to_string())),
+        ("--p99", args.p99.map(|time| time.to_string())),
+        ("--disk", args.disk.map(|size| size.to_string())),
+        (
+            "--after",
+            (args.after != Scenario::KillAll).then(|| args.after.to_string()),
+        ),
+        ("--for", args.time.map(|time| time.to_string())),
+        (
+            "--binary",
+            args.binary.as_ref().map(|path| path.display().to_string()),
+        ),
+    ];
+    let flags = flags
+        .iter()
+        .filter_map(|(flag, value)| Some([*flag, value.as_deref()?]));
+    let file = Store::spec(folder).display().to_string();
+    Ok(Design {
+        method: if can_restart {
+            Method::Restarts
+        } else {
+            Method::Runs
+        },
+        only: args.vary.clone(),
+        values: args.values.clone(),
+        fixed_writes: args.writes.or(spec
+            .overwrites
+            .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)
+            .filter(|_| can_restart)),
+        fixed_prefill: fixes_prefill(args),
+        prefill_bytes: spec.prefill.0,
+        settings: checked.settings(),
+        conditions,
+        control: text::shell::command(
+            ["shakedown", "tune", &file]
+                .into_iter()
+                .chain(flags.flatten()),
+        ),
+        ..Design::default()
+    })
 }
 
 fn begin(
@@ -228,7 +356,13 @@ fn begin(
         after: args.after,
         durability: checked.system.guarantees().durability,
         budget_s: time.as_secs_f64(),
-        aimed_per_s: (background.rate + base.rate) as f64,
+        // About half of the operations of a workload write.
+        aimed_per_s: base
+            .background
+            .as_ref()
+            .map_or(base.rate.div_ceil(2), |load| load.rate) as f64,
+        limits: limits(args, Limits::default()),
+        design: Some(design(args, checked, &path)?),
         write_bytes: background.value.0,
         trials: Vec::new(),
     };
@@ -254,8 +388,14 @@ fn after(name: &str) -> std::result::Result<Scenario, String> {
 fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
     let tuning = Store::read(store.path()).map_err(Failure::usage)?;
     let answer = Answer::explained(&tuning);
-    let document =
-        serde_json::json!({ "tuning": tuning, "trials": tuning.trials, "answer": answer });
+    let document = serde_json::json!({
+        "tuning": tuning,
+        "trials": tuning.trials,
+        "answer": answer,
+        "outcome": answer.outcome,
+        "sentence": tune::sentence(&tuning, &answer),
+        "effects": answer.controlled.as_ref().map_or(&[][..], |found| &found.effects),
+    });
     store.write("results.json", &serde_json::to_string_pretty(&document)?)?;
     let said = tune::document(&tuning, &answer);
     store.write("report.html", &said.html())?;
@@ -263,7 +403,7 @@ fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
     super::tell(&said, &document, told, Some(&store.report()))?;
     Ok(match answer.outcome {
         _ if !answer.violations.is_empty() => exit::INVALID,
-        Outcome::Found => exit::VALID,
+        Outcome::Found | Outcome::Indifferent => exit::VALID,
         Outcome::Impossible => exit::THRESHOLD,
         Outcome::Unsure => exit::UNKNOWN,
     })

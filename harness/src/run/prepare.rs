@@ -343,6 +343,17 @@ impl Checked {
         })
     }
 
+    /// All settings that the servers are told: those of the spec, and the defaults of the others.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        let told = self
+            .system
+            .settings()
+            .into_iter()
+            .filter(|setting| setting.default != systems::SERVERS_OWN);
+        let defaults = told.map(|setting| (setting.key.to_owned(), setting.default.to_owned()));
+        defaults.chain(self.spec.system_settings()).collect()
+    }
+
     /// What the servers run, if the system has any.
     pub fn program(&self) -> Result<Option<Program>> {
         program_of(self.system.as_ref(), &self.binary)

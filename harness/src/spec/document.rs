@@ -58,7 +58,7 @@ fn the_documented_defaults_are_those_of_the_code() {
             (_, Some(value)) => in_words(value),
             ("schedule", None) => "[]".into(),
             ("fail_fast", None) => "false".into(),
-            ("seed" | "background" | "inventory", None) => "none".into(),
+            ("overwrites" | "upkeep" | "seed" | "background" | "inventory", None) => "none".into(),
             (field, None) => panic!("{field}: no default"),
         };
         assert_eq!(default, expected, "{field}");

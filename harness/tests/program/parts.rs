@@ -77,6 +77,13 @@ fn sweeps_of_two_machines_become_one_that_could_go_on() {
         let (code, _, stderr) = place.run(&args);
         assert_eq!(code, 0, "{stderr}");
     }
+    let mut folders = std::fs::read_dir(place.dir.path().join("one/sweep/quick")).unwrap();
+    let first = folders.next().unwrap().unwrap().path();
+    let (code, _, stderr) = place.run(&["sweep", first.to_str().unwrap(), "--cell", "2"]);
+    assert!(
+        code == 254 && stderr.contains("there are the cells 1, 3"),
+        "{stderr}"
+    );
     let (code, text, stderr) = place.run(&["merge", "one", "two", "--json"]);
     assert_eq!(code, 0, "{text}{stderr}");
     let document: Value = serde_json::from_str(&text).unwrap();

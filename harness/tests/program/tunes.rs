@@ -1,6 +1,161 @@
-//! Tuning: what can't be looked for is refused before anything runs.
+//! Tunings, and comparisons in turns.
 
+use crate::runs::turn;
+use crate::tools::skip;
 use crate::workplace::Workplace;
+use serde_json::Value;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// A store whose start takes 0.2 ms for each entry in its log and 0.3 ms for each key.
+const PLANTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/planted.yaml");
+
+/// Kills a command when a file in the one folder below `parent` has a text, and returns that folder.
+fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &str) -> String {
+    let mut child = place.command(args).stdout(Stdio::null()).spawn().unwrap();
+    let end = Instant::now() + Duration::from_secs(300);
+    let folder = loop {
+        let folders = std::fs::read_dir(place.dir.path().join(parent))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let found = folders.map(|entry| entry.path()).find(|folder| {
+            std::fs::read_to_string(folder.join(file)).is_ok_and(|all| all.contains(text))
+        });
+        if found.is_some() || Instant::now() > end || child.try_wait().unwrap().is_some() {
+            break found;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    };
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let folder = folder.expect("it got that far");
+    while results::hold::Hold::take(&folder).unwrap().is_none() && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    folder.display().to_string()
+}
+
+#[test]
+fn a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
+    if Command::new("python3").arg("--version").output().is_err() {
+        return skip("python3 is not installed");
+    }
+    let _turn = turn();
+    let place = Workplace::new();
+    let told = place.dir.path().join("upkeep.txt");
+    let set = format!("told={}", told.display());
+    let flags = "tune --nodes 1 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
+    let args = Vec::from_iter(flags.split(' ').chain(["--system", PLANTED, "--set", &set]));
+    let folder = killed_at(
+        &place,
+        &args,
+        "runs/tune/planted",
+        "trials.jsonl",
+        "\"round\":2",
+    );
+
+    let (code, stdout, stderr) = place.run(&["tune", &folder, "--json"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let results: Value = serde_json::from_str(&stdout).unwrap();
+    assert!(
+        results["sentence"]
+            .as_str()
+            .unwrap()
+            .starts_with("Set every=5000"),
+        "{stdout}"
+    );
+    let effect = &results["effects"][0];
+    assert_eq!(
+        ["of", "from", "to", "on", "finding"].map(|name| &effect[name]),
+        ["every", "100", "5000", "recovery_ms", "differs"]
+    );
+    let check = results["trials"].as_array().unwrap().last().unwrap();
+    assert_eq!(check["purpose"]["is"], "check");
+    assert!(!std::path::Path::new(&folder).join("states").exists());
+    // Once for each of two states and for the run, and more often during their loads.
+    assert!(
+        std::fs::read_to_string(told)
+            .unwrap()
+            .matches("first\nthen 42\n")
+            .count()
+            > 3
+    );
+}
+
+#[test]
+#[ignore = "takes five minutes, and wants the machine for itself"]
+fn planted_effects_are_measured_within_a_fifth() {
+    let flags = "tune --nodes 1 --rto 5s --writes 5000 --prefill 1MiB --for 5m --json --system";
+    let (code, stdout, stderr) =
+        Workplace::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let results: Value = serde_json::from_str(&stdout).unwrap();
+    let effects = results["effects"].as_array().unwrap();
+    let effect = |of: &str| effects.iter().rfind(|effect| effect["of"] == of).unwrap();
+    for (of, planted) in [("every", 0.2 * 4_900.0), ("prefill", 0.3 * 1_024.0)] {
+        let found = effect(of)["difference"].as_f64().unwrap();
+        assert!(
+            (found / planted - 1.0).abs() < 0.2,
+            "{of}: {found} for {planted}"
+        );
+    }
+    assert_ne!(effect("idle")["finding"], "differs");
+}
+
+#[test]
+fn a_comparison_that_was_killed_goes_on_with_whole_pairs() {
+    let _turn = turn();
+    let place = Workplace::new();
+    let side = "--system null --nemesis none --time 1s --quiet-period 0s --min-ops 10";
+    let args = [
+        "compare",
+        "--ab",
+        side,
+        side,
+        "--repeats",
+        "3",
+        "--seed",
+        "5",
+    ];
+    let folder = killed_at(&place, &args, "runs", "rounds.jsonl", "\n");
+    let (code, stdout, stderr) = place.run(&["compare", &folder, "--json"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(!stderr.contains("round 1,"), "{stderr}");
+    let comparison: Value = serde_json::from_str(&stdout).unwrap();
+    for side in ["base", "new"] {
+        assert_eq!(
+            comparison["groups"][0][side]["paths"]
+                .as_array()
+                .unwrap()
+                .len(),
+            3
+        );
+    }
+    let kept = std::fs::read_to_string(format!("{folder}/comparison.json")).unwrap();
+    assert_eq!(kept.trim(), stdout.trim());
+}
+
+#[test]
+fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
+    let place = Workplace::new();
+    std::fs::create_dir(place.dir.path().join("begun")).unwrap();
+    place.write("begun/tune.yaml", "{}");
+    let header = serde_json::json!({
+        "name": "strata", "seed": 1, "system": "strata", "started": "", "version": "", "resume": "", "machine": [],
+        "setting": "checkpoint.every", "unit": "entries", "from": 1, "to": 9, "target": {"rto_ms": 1.0}, "after": "kill-all",
+        "budget_s": 120.0, "aimed_per_s": 1.0, "write_bytes": 1,
+    });
+    place.write("begun/tune.json", &header.to_string());
+    let trial = serde_json::json!({"cell": {"number": 1, "scenario": "kill-all", "settings": {}}, "seconds": 150.0, "repeat": {}});
+    place.write("begun/trials.jsonl", &format!("{trial}\n"));
+    let (code, stdout, stderr) = place.run(&["tune", "begun", "--for", "2s", "--json"]);
+    assert_eq!(code, 2, "{stdout}{stderr}");
+    assert_eq!(
+        serde_json::from_str::<Value>(&stdout).unwrap()["tuning"]["budget_s"],
+        152.0
+    );
+}
 
 #[test]
 fn what_can_not_be_looked_for_is_refused_by_name() {
@@ -28,6 +183,24 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
         (
             &["tune", "--rto", "1s", "--rpo", "0", "--set", "sync=never"],
             "may lose more at a loss of power",
+        ),
+        (
+            &[
+                "tune", "--disk", "1GiB", "--vary", "sync", "--values", "often",
+            ],
+            "--values: strata: setting `sync` can't be `often`",
+        ),
+        (
+            &[
+                "tune",
+                "--rto",
+                "1s",
+                "--prefill",
+                "8MiB",
+                "--writes",
+                "5000",
+            ],
+            "takes 8192 already",
         ),
         (&["tune", "empty"], "no folder of a tuning"),
     ] {

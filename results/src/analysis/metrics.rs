@@ -7,7 +7,8 @@
 use crate::amounts::{count, duration};
 use crate::analysis::measure::Results;
 use crate::analysis::measure::{Lane, Quantiles, Rpo};
-use crate::analysis::statistics::censored::Reading;
+use crate::analysis::statistics::censored::{self, Reading};
+use crate::analysis::statistics::median;
 use std::fmt;
 
 /// One number of a run.
@@ -211,6 +212,23 @@ fn outage(results: &Results, of: fn(&Lane) -> f64) -> Option<Reading> {
     (service.probes > 0).then_some(Reading::new(ms, service.outages.goes_on()))
 }
 
+/// What was too short for the probes to see counts as the time between two of them.
+fn after_leader_kills(results: &Results) -> Option<Reading> {
+    let kills = results.faults.iter().filter(|fault| {
+        fault.kind == "kill" && fault.targets.len() == 1 && fault.role.starts_with("leader")
+    });
+    let own = kills
+        .filter_map(|fault| fault.rto.as_ref())
+        .filter(|rto| !rto.carried_over);
+    let readings = own.filter_map(|rto| {
+        let served = rto
+            .first_success_ms
+            .map(|ms| ms.max(results.rto.resolution_ms));
+        Reading::of(served, (!rto.censored.is_empty()).then_some(rto.window_ms))
+    });
+    censored::quantile(&Vec::from_iter(readings), median)
+}
+
 /// Of the durability ledgers; a bound where not all were read in the end.
 fn lost(results: &Results, of: fn(&Rpo) -> f64) -> Option<Reading> {
     let rpo = &results.rpo;
@@ -280,6 +298,11 @@ pub const ALL: &[Metric] = &[
     waited("outage.total", "all outages of the service together", |r| {
         outage(r, |service| service.outages.total_ms)
     }),
+    waited(
+        "rto.leader_kill_p50",
+        "median time from the kill of the leader alone to the first success",
+        after_leader_kills,
+    ),
     waited(
         "rto.first_success_p50",
         "median time from a fault to the first success, on any connection",

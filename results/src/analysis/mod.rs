@@ -6,4 +6,5 @@ pub mod metrics;
 pub mod statistics;
 pub mod suite;
 pub mod sweep;
+pub mod trials;
 pub mod tune;

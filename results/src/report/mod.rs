@@ -8,6 +8,7 @@
 pub mod compare;
 pub mod document;
 mod draw;
+mod effects;
 pub mod explanation;
 pub mod junit;
 pub mod plots;

@@ -75,7 +75,7 @@ pub fn is_alone(process: &Process) -> bool {
 }
 
 /// All processes below one.
-fn members(root: &Process) -> Vec<Process> {
+pub(super) fn members(root: &Process) -> Vec<Process> {
     let ids = below(root.pid).into_iter();
     let members = ids.filter_map(|pid| {
         Some(Process {

@@ -19,6 +19,7 @@ mod foreign;
 mod inherit;
 mod orphans;
 pub mod stat;
+pub mod usage;
 
 pub(crate) use confine::Confinement;
 pub use foreign::end_foreign;

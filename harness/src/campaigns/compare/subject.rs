@@ -209,11 +209,17 @@ fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
             named.insert(name.clone(), plain(value));
         }
     }
-    // What was asked for: a plan of a short run may not have drawn all of it.
+    // What its faults were drawn from, since a short run may not have had all of it; but not what it could not have.
     let mut kinds: Vec<String> = match stored.spec.schedule.as_slice() {
         [] => stored.spec.nemesis.clone(),
         faults => faults.iter().map(|fault| fault.kind.to_string()).collect(),
     };
+    kinds.retain(|kind| {
+        let missing = format!("Fault {kind}: ");
+        !run.not_exercised
+            .iter()
+            .any(|said| said.starts_with(&missing))
+    });
     kinds.sort();
     kinds.dedup();
     let faults = match kinds.is_empty() {
@@ -296,6 +302,16 @@ mod tests {
             .filter(|name| name.starts_with(MACHINE))
             .collect();
         assert_eq!(machine, ["host: cores", ENVIRONMENT]);
+    }
+
+    #[test]
+    fn a_fault_that_was_asked_for_and_could_not_be_had_is_no_circumstance() {
+        let text = "{spec: {}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, not_exercised: ['Fault lag: no log.']}}";
+        let stored = Stored::parse(text, "spec.yaml").unwrap();
+        assert_eq!(
+            circumstances(&stored).unwrap()["faults"],
+            "kill+partition+pause"
+        );
     }
 
     #[test]

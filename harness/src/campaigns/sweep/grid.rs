@@ -42,8 +42,13 @@ impl Grid {
         let mut points = self.points.iter();
         let found = points.find(|point| point.cell.number == number);
         found.ok_or_else(|| {
-            let cells = self.points.len();
-            Failure::usage(format!("--cell {number}: there are the cells 1 to {cells}"))
+            // A part of a sweep has only some of the numbers.
+            let numbers = self.points.iter().map(|point| point.cell.number);
+            let cells = match numbers.clone().eq(1..=self.points.len() as u32) {
+                true => format!("1 to {}", self.points.len()),
+                false => Vec::from_iter(numbers.map(|number| number.to_string())).join(", "),
+            };
+            Failure::usage(format!("--cell {number}: there are the cells {cells}"))
         })
     }
 }

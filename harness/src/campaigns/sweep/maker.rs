@@ -3,6 +3,7 @@
 use super::shared::PlannedRun;
 use crate::campaigns::{Unmade, same_program};
 use crate::exit::{Failure, Result};
+use crate::gc::removal::remove_data;
 use crate::run::judge::Judged;
 use crate::run::session::Session;
 use crate::spec::Spec;
@@ -111,7 +112,7 @@ impl Maker {
             "{valid}: {reason}; {recoveries} of {faults} faults recovered from"
         ));
         if valid != Validity::Invalid || is_allowed {
-            remove_data(&judged)?;
+            remove_data(judged.folder.path())?;
         }
         Ok(Some(repeats))
     }
@@ -154,17 +155,4 @@ impl Maker {
         let relative = run.strip_prefix(&self.folder).unwrap_or(run);
         relative.display().to_string()
     }
-}
-
-/// The servers' data of hundreds of runs would fill the disk; what they logged stays.
-fn remove_data(judged: &Judged) -> Result<()> {
-    for node in &judged.recorded.run.nodes {
-        for entry in std::fs::read_dir(judged.folder.node(node)?)? {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                std::fs::remove_dir_all(entry.path())?;
-            }
-        }
-    }
-    Ok(())
 }

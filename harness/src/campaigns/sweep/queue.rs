@@ -1,10 +1,10 @@
-//! Which runs are still to be made, and in which order: at random, so that what the machine does meanwhile hits all
-//! cells alike. The order and the seeds follow from the sweep's seed, so a sweep that goes on makes the runs that it
+//! Which runs are still to be made, and in which order: in [rounds](results::trials), each with a run of every
+//! cell. The order and the seeds follow from the sweep's seed, so a sweep that goes on makes the runs that it
 //! would have made.
 
 use super::grid::Point;
-use rand::RngExt;
 use results::sweep::{Cell, Measure, Repeat, Scenario, Summary};
+use results::trials;
 
 /// A run to be made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,14 +22,11 @@ const MORE: f64 = 0.5;
 
 /// What is left of the planned runs, in their order.
 pub fn planned(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
-    let mut tasks: Vec<Task> = points
-        .iter()
-        .flat_map(|point| (1..=point.runs()).map(move |number| task(point, number, seed)))
-        .collect();
-    let mut rng = workloads::seed::stream(seed, "order");
-    for at in (1..tasks.len()).rev() {
-        tasks.swap(at, rng.random_range(0..=at));
-    }
+    let rounds = 1..=points.iter().map(Point::runs).max().unwrap_or_default();
+    let mut tasks = Vec::from_iter(rounds.flat_map(|round| {
+        let due = points.iter().filter(|point| round <= point.runs());
+        trials::order(seed, round, due.map(|point| task(point, round, seed)))
+    }));
     let made = |task: &Task| {
         done.iter()
             .any(|repeat| (repeat.cell, repeat.number) == (task.cell, task.number))
@@ -116,7 +113,6 @@ fn task(point: &Point, number: u32, seed: u64) -> Task {
     // The last of the planned runs needs no more faults than are left.
     let before = point.per_run * (number - 1);
     let left = point.recoveries.saturating_sub(before);
-    let name = format!("cell {cell}, run {number}");
     Task {
         cell,
         number,
@@ -124,7 +120,7 @@ fn task(point: &Point, number: u32, seed: u64) -> Task {
             0 => 0,
             most => left.clamp(1, most),
         },
-        seed: workloads::seed::derive(seed, &name) % 1_000_000_000,
+        seed: trials::seed(seed, number),
     }
 }
 
@@ -171,6 +167,12 @@ mod tests {
         assert_eq!(all.len(), 6);
         let faults: u32 = all.iter().map(|task| task.faults).sum();
         assert_eq!(faults, 12);
+        for round in all.chunks(2) {
+            assert!(
+                round[0].cell != round[1].cell && round[0].seed == round[1].seed,
+                "{all:?}"
+            );
+        }
         let finished: Vec<Repeat> = all[..2].iter().map(|task| done(task, 5)).collect();
         assert_eq!(planned(&points, &finished, 42), all[2..]);
         assert_ne!(planned(&points, &[], 43), all);

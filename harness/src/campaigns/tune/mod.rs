@@ -1,8 +1,19 @@
-//! Tuning: one run after the other, each where the answer could still change, until it can't or the time is over.
+//! Tuning: controlled trials, until the answer can't change any more or the time is over.
+//!
+//! [`design`] lays out what is varied, [`steps`] says what to do next, `trials` does it, and `restarts` starts clusters again
+//! from the folders that `mirror` keeps. [`plan`] goes on with tunings of earlier versions.
 
+pub mod design;
+mod first_write;
+mod mirror;
 pub mod plan;
 #[cfg(test)]
+mod planted;
+mod restarts;
+#[cfg(test)]
 mod simulated;
+pub mod steps;
+mod trials;
 
 use crate::campaigns::sweep::grid::Point;
 use crate::campaigns::sweep::maker::Maker;
@@ -38,6 +49,9 @@ impl TuneEngine<'_> {
         let begun = Store::read(self.store.path())?;
         let (runs, program) = (self.store.runs(), begun.program);
         let mut maker = Maker::new(self.store.path(), runs, self.binary.clone(), program);
+        if begun.design.is_some() {
+            return trials::run(self, session, maker).await;
+        }
         loop {
             let tuning = Store::read(self.store.path())?;
             let besides = maker.total(Duration::ZERO);
@@ -70,6 +84,7 @@ impl TuneEngine<'_> {
                 number: attempt.number,
                 seconds: began.elapsed().as_secs_f64(),
                 repeat,
+                purpose: None,
             })?;
         }
     }
@@ -130,3 +145,6 @@ impl TuneEngine<'_> {
 fn seed(tuning: &Tuning, number: u32) -> u64 {
     workloads::seed::derive(tuning.seed, &format!("run {number}")) % 1_000_000_000
 }
+
+#[deprecated(note = "it is called TuneEngine")]
+pub type Engine<'a> = TuneEngine<'a>;

@@ -1,5 +1,5 @@
-//! What to run next: where the answer could still change. A function of what the runs brought, so that a tuning that was
-//! killed goes on as it would have.
+//! What to run next in a tuning that an earlier version began, and that has no design. A function of what the runs brought, so
+//! that it goes on as it would have.
 
 use results::sweep::{Durability, Interval, Scenario};
 use results::tune::{Answer, Model, Tried, Tuning};
@@ -234,3 +234,6 @@ impl Planner<'_> {
         })
     }
 }
+
+#[deprecated(note = "it is called PlannedTrial")]
+pub type Attempt = PlannedTrial;

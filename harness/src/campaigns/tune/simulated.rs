@@ -69,6 +69,7 @@ impl Store {
             },
             number: attempt.number,
             seconds: seconds + BESIDES,
+            purpose: None,
             repeat,
         }
     }
@@ -97,6 +98,8 @@ impl Store {
             budget_s,
             aimed_per_s: 1_000.0,
             write_bytes: 1_024,
+            limits: Default::default(),
+            design: None,
             trials: Vec::new(),
         };
         while let Some(attempt) = next(&tuning, Duration::from_secs_f64(BESIDES)) {

@@ -49,6 +49,18 @@ pub(super) fn machine(base: &[&Entry], new: &[&Entry]) -> Vec<Difference> {
     found
 }
 
+/// What is the same in all of these runs.
+pub(super) fn common<'a>(mut runs: impl Iterator<Item = &'a Entry>) -> BTreeMap<String, String> {
+    let mut common = runs
+        .next()
+        .map(|run| run.circumstances.clone())
+        .unwrap_or_default();
+    for run in runs {
+        common.retain(|name, value| name != BOOTS && run.circumstances.get(name) == Some(value));
+    }
+    common
+}
+
 /// What is compared.
 pub fn subject(base: &[&Entry], new: &[&Entry], intended: bool) -> Vec<Difference> {
     let mut found = differences(base, new, |entry| &entry.subject);

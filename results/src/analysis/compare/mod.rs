@@ -9,12 +9,14 @@ pub mod aligned;
 pub mod circumstances;
 pub mod environments;
 mod grouping;
+pub mod headline;
 mod row;
 
 pub use row::{Change, Row, Summary, Verdict};
 
 use crate::analysis::measure::Results;
 use crate::analysis::statistics::family::{self, Design};
+use crate::analysis::trials::Effect;
 use aligned::{Aligned, Overlay};
 use checker::Validity;
 use circumstances::Difference;
@@ -52,6 +54,15 @@ pub struct Comparison {
     pub groups: Vec<Group>,
     /// What could not be put against anything, one sentence each.
     pub left_out: Vec<String>,
+    /// Which side is better at what: the sentence at the top of the page.
+    #[serde(default)]
+    pub sentence: String,
+    /// On the [`headline`] measures, where all runs are one group of pairs.
+    #[serde(default)]
+    pub effects: Vec<Effect>,
+    /// What all runs had in common, by name.
+    #[serde(default)]
+    pub conditions: BTreeMap<String, String>,
 }
 
 /// Runs of both sides that belong together: all of them, or those of one cell or test.
@@ -93,10 +104,10 @@ pub struct Tally {
     pub not_comparable: usize,
 }
 
-impl Comparison {
-    pub fn tally(&self) -> Tally {
+impl Tally {
+    fn of(groups: &[Group]) -> Self {
         let mut tally = Tally::default();
-        for row in self.groups.iter().flat_map(|group| &group.rows) {
+        for row in groups.iter().flat_map(|group| &group.rows) {
             match row.verdict {
                 Verdict::Regressed => tally.regressed += 1,
                 Verdict::Improved => tally.improved += 1,
@@ -107,26 +118,43 @@ impl Comparison {
         }
         tally
     }
+}
 
-    /// The outcome in a sentence.
-    pub fn sentence(&self) -> String {
-        let tally = self.tally();
+impl std::fmt::Display for Tally {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let counts = [
-            (tally.regressed, "regressed"),
-            (tally.improved, "improved"),
-            (tally.within_noise, "within noise"),
-            (tally.not_judged, "not judged"),
-            (tally.not_comparable, "not comparable"),
+            (self.regressed, "regressed"),
+            (self.improved, "improved"),
+            (self.within_noise, "within noise"),
+            (self.not_judged, "not judged"),
+            (self.not_comparable, "not comparable"),
         ];
         let said: Vec<String> = counts
             .iter()
             .filter(|(count, _)| *count > 0)
             .map(|(count, word)| format!("{count} {word}"))
             .collect();
-        let counts = match said.is_empty() {
-            true => "no measure on both sides".to_owned(),
-            false => said.join(", "),
-        };
+        match said.is_empty() {
+            true => f.write_str("no measure on both sides"),
+            false => f.write_str(&said.join(", ")),
+        }
+    }
+}
+
+impl Group {
+    pub fn tally(&self) -> Tally {
+        Tally::of(std::slice::from_ref(self))
+    }
+}
+
+impl Comparison {
+    pub fn tally(&self) -> Tally {
+        Tally::of(&self.groups)
+    }
+
+    /// How many measures came to which verdict, in words.
+    pub fn sentence(&self) -> String {
+        let counts = self.tally().to_string();
         // All groups of two sides differ in the same.
         match self
             .groups
@@ -142,17 +170,28 @@ impl Comparison {
 /// Compares `new` with `base`. With `intended`, differences of the load and of the schedule are what is
 /// compared and no reason to refuse. Those of the machines always are, unless the environment is all that differs.
 pub fn compare(base: &Side, new: &Side, intended: bool) -> Comparison {
+    compare_at(base, new, intended, ALPHA)
+}
+
+/// The same with another chance of a false alarm than [`ALPHA`].
+pub fn compare_at(base: &Side, new: &Side, intended: bool, in_all: f64) -> Comparison {
     let grouping::Matched { pairs, left_out } = grouping::matched(&base.runs, &new.runs);
     // One false alarm in the whole comparison, so each group has its share.
-    let alpha = ALPHA / pairs.len().max(1) as f64;
+    let alpha = in_all / pairs.len().max(1) as f64;
     let groups = pairs.iter().map(|pair| group(pair, intended, alpha));
-    Comparison {
+    let mut comparison = Comparison {
         base: base.label.clone(),
         new: new.label.clone(),
-        alpha: ALPHA,
+        alpha: in_all,
         groups: groups.collect(),
         left_out,
-    }
+        sentence: String::new(),
+        effects: Vec::new(),
+        conditions: circumstances::common(base.runs.iter().chain(&new.runs)),
+    };
+    comparison.effects = headline::effects(&comparison, base, new);
+    comparison.sentence = headline::sentence(&comparison);
+    comparison
 }
 
 fn group(pair: &grouping::Pair<'_>, intended: bool, alpha: f64) -> Group {

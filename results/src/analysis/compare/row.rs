@@ -296,7 +296,13 @@ impl Compared<'_> {
 }
 
 impl Change {
-    fn matters(self) -> bool {
+    /// Whether its interval, which is for this measure alone, lies on one side of zero.
+    pub fn excludes_zero(self) -> bool {
+        let (Change::Relative { interval, .. } | Change::Absolute { interval, .. }) = self;
+        interval.is_some_and(|interval| !interval.contains(0.0))
+    }
+
+    pub fn matters(self) -> bool {
         match self {
             Change::Relative { value, .. } => value.abs() >= NEGLIGIBLE,
             Change::Absolute { value, .. } => value != 0.0,

@@ -12,6 +12,7 @@ pub mod family;
 pub mod line;
 pub mod proportion;
 pub mod random;
+pub mod rank;
 pub mod student;
 
 use serde::{Deserialize, Serialize};

@@ -2,6 +2,8 @@
 //! (continued fraction of Lentz as in Abramowitz and Stegun 26.5.8).
 
 use super::{Interval, bisect, mean, variance};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 /// The logarithm of the gamma function for x > 0 (Lanczos 1964, g = 7, nine terms).
 fn ln_gamma(x: f64) -> f64 {
@@ -75,8 +77,22 @@ pub fn below(t: f64, freedom: f64) -> f64 {
 
 /// The t that a share of the distribution is below; `share` strictly between 0 and 1.
 pub fn quantile(share: f64, freedom: f64) -> f64 {
-    let (low, high) = bisect((-1e9, 1e9), 200, |t| below(t, freedom) < share);
-    0.5 * (low + high)
+    thread_local! {
+        /// Planners ask for the same few after every round.
+        static KNOWN: RefCell<BTreeMap<[u64; 2], f64>> = RefCell::default();
+    }
+    let search = || {
+        let (low, high) = bisect((-1e9, 1e9), 200, |t| below(t, freedom) < share);
+        0.5 * (low + high)
+    };
+    match freedom.fract() == 0.0 {
+        true => KNOWN.with_borrow_mut(|known| {
+            *known
+                .entry([share, freedom].map(f64::to_bits))
+                .or_insert_with(search)
+        }),
+        false => search(),
+    }
 }
 
 /// The interval of the mean that a sample was drawn from; none of fewer than two values.

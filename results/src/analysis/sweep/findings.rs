@@ -3,6 +3,7 @@
 use super::calibrated::replayed_per_s;
 use super::cost::{Costs, costs};
 use super::curves::{Chart, Unplaced, charts, unplaced};
+use super::effects::{CellEffect, effects};
 use super::loss::{Loss, is_allowed, losses};
 use super::optimum::{Optimum, Overhead, optima, overheads};
 use super::recommend::{Recommendation, recommend};
@@ -18,6 +19,8 @@ pub struct Findings {
     pub charts: Vec<Chart>,
     #[serde(default)]
     pub unplaced: Vec<Unplaced>,
+    #[serde(default)]
+    pub effects: Vec<CellEffect>,
     pub losses: Vec<Loss>,
     pub costs: Vec<Costs>,
     pub recommendation: Recommendation,
@@ -57,6 +60,7 @@ pub fn analyse(sweep: &Sweep, target: Target) -> Findings {
         remarks: remarks(sweep, &charts, &costs),
         charts,
         unplaced: unplaced(sweep),
+        effects: effects(sweep),
         losses,
         costs,
         recommendation,

@@ -4,6 +4,7 @@
 mod calibrated;
 mod cost;
 mod curves;
+mod effects;
 mod findings;
 mod loss;
 mod optimum;
@@ -14,6 +15,7 @@ mod waiting;
 
 pub use cost::{Costs, Spread};
 pub use curves::{Chart, Curve, CurveCell, Fit, Point, Unplaced};
+pub use effects::CellEffect;
 pub use findings::{Findings, analyse};
 pub use loss::{Loss, Verdict, is_allowed};
 pub use optimum::{Optimum, Overhead};

@@ -203,6 +203,7 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
     let before = before.filter_map(|sample| sample.commit).max();
     let (entries, entries_per_s) = rate(before, during()).unwrap_or_default();
     Cost {
+        written_bytes: None,
         entries_per_s,
         entries,
         p50_ms: operations.map(|quantiles| quantiles.p50_ms),

@@ -1,11 +1,12 @@
 //! The setting that follows from the runs: the rarest checkpoints with which recoveries still end in time.
 
 use super::beyond::Beyond;
+use super::controlled::Controlled;
 use super::model::{Model, log_length};
 use crate::analysis::statistics::proportion;
 use crate::analysis::sweep::Summary;
 use crate::records::sweep::{Durability, Interval, Scenario};
-use crate::records::tune::{Trial, Tuning};
+use crate::records::tune::{Design, Purpose, Trial, Tuning};
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -27,12 +28,17 @@ pub struct Answer {
     pub beyond: Option<Beyond>,
     /// What other targets would come to, from the shortest to the longest: computed, not run.
     pub choices: Vec<Choice>,
+    /// Of a tuning with a design: what all of the above rests on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub controlled: Option<Controlled>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     Found,
+    /// No interval was seen to change a recovery, and today's setting meets the targets.
+    Indifferent,
     /// Not even the most frequent checkpoints make recoveries short enough.
     Impossible,
     /// The time was over before there was an answer.
@@ -99,6 +105,9 @@ impl Tried {
 
 impl Answer {
     pub fn of(tuning: &Tuning) -> Self {
+        if let Some(design) = &tuning.design {
+            return Self::of_design(tuning, design);
+        }
         let model = Model::of(tuning);
         let tried = tried(tuning, model.as_ref());
         let meets = |one: &Tried| one.seems_to_meet() && one.waited.n >= FEWEST;
@@ -110,17 +119,13 @@ impl Answer {
             (None, Some(least)) if !least.seems_to_meet() => Outcome::Impossible,
             (None, _) => Outcome::Unsure,
         };
-        let invalid = |trial: &&Trial| {
-            trial.repeat.valid == Validity::Invalid
-                && !crate::analysis::sweep::is_allowed(&trial.cell, &trial.repeat)
-        };
-        let violations = tuning.trials.iter().filter(invalid);
         Self {
             outcome,
             chosen,
             off: None,
             loss: loss(tuning),
-            violations: violations.map(|trial| trial.repeat.run.clone()).collect(),
+            violations: violations(tuning),
+            controlled: None,
             choices: Vec::new(),
             beyond: None,
             tried,
@@ -128,9 +133,114 @@ impl Answer {
         }
     }
 
+    fn of_design(tuning: &Tuning, design: &Design) -> Self {
+        let found = Controlled::of(tuning, design);
+        let levels = found
+            .factor(design)
+            .map_or(Vec::new(), |factor| found.levels(factor));
+        let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
+        let trials_of = |of: usize| {
+            let is_of = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == of);
+            tuning.trials.iter().filter(is_of)
+        };
+        let tried = Vec::from_iter(levels.iter().map(|(level, one)| {
+            let within = one
+                .recoveries
+                .iter()
+                .filter(|one| one.reading().is_within(limit))
+                .count();
+            let met = |trial: &&Trial| {
+                let mut waited = trial
+                    .repeat
+                    .recoveries
+                    .iter()
+                    .filter_map(|one| tuning.measure().of(one));
+                waited.all(|one| one.reading().is_within(limit))
+            };
+            Tried {
+                number: level.number.unwrap_or_default(),
+                assignment: one.name.replace('"', ""),
+                runs: trials_of(one.variant).count() as u64,
+                runs_within: trials_of(one.variant).filter(met).count() as u64,
+                within: within as u64,
+                waited: Summary::of(&one.recoveries),
+                share: within as f64 / one.recoveries.len() as f64,
+                likely_ms: Some(one.p95_ms),
+                per_hour: level
+                    .interval
+                    .map(|writes| 3_600.0 * design.writes_per_s / writes),
+                bytes_per_entry: bytes_per_entry(
+                    tuning
+                        .trials
+                        .iter()
+                        .filter(|trial| trial.cell.settings == design.variants[one.variant]),
+                ),
+            }
+        }));
+        // A setting is worth choosing for a shorter target only if no rarer one is as quick.
+        let mut choices: Vec<Choice> = Vec::new();
+        for ((_, one), tried) in levels.iter().zip(&tried).filter(|_| found.matters) {
+            if let Some(per_hour) = tried
+                .per_hour
+                .filter(|_| one.misses.iter().all(|miss| *miss == super::Miss::Rto))
+            {
+                choices.retain(|choice| choice.target_ms < one.p95_ms);
+                choices.push(Choice {
+                    target_ms: one.p95_ms,
+                    assignment: tried.assignment.clone(),
+                    per_hour,
+                });
+            }
+        }
+        let mut of_levels = Tuning {
+            trials: Vec::new(),
+            ..tuning.clone()
+        };
+        for (level, one) in &levels {
+            for mut trial in trials_of(one.variant).cloned() {
+                for recovery in &mut trial.repeat.recoveries {
+                    recovery.age_entries = recovery
+                        .age_entries
+                        .or(one.log)
+                        .or(level.log.map(|log| log as u64));
+                }
+                of_levels.trials.push(trial);
+            }
+        }
+        let states = tuning
+            .trials
+            .iter()
+            .filter(|trial| matches!(trial.purpose, Some(Purpose::State { .. })));
+        of_levels.trials.extend(states.cloned());
+        let model = Model::of(&of_levels);
+        let chosen = levels
+            .iter()
+            .position(|(_, one)| Some(one.variant) == found.chosen);
+        let log = chosen
+            .and_then(|at| levels[at].0.interval)
+            .filter(|_| found.matters);
+        Self {
+            outcome: found.outcome,
+            beyond: model
+                .zip(log)
+                .and_then(|(model, log)| Beyond::of(&of_levels, &model, log)),
+            off: None,
+            loss: loss(tuning),
+            violations: violations(tuning),
+            controlled: Some(found),
+            tried,
+            chosen,
+            model,
+            choices,
+        }
+    }
+
     /// With what a reader wants to know besides, and the next run does not depend on.
     pub fn explained(tuning: &Tuning) -> Self {
         let answer = Self::of(tuning);
+        if answer.controlled.is_some() {
+            return answer;
+        }
         let choices = answer.model.as_ref().map(|model| choices(tuning, model));
         Self {
             off: off(tuning),
@@ -174,6 +284,22 @@ impl Answer {
     }
 }
 
+fn violations(tuning: &Tuning) -> Vec<String> {
+    let invalid = tuning.trials.iter().filter(|trial| {
+        trial.repeat.valid == Validity::Invalid
+            && !crate::analysis::sweep::is_allowed(&trial.cell, &trial.repeat)
+    });
+    invalid.map(|trial| trial.repeat.run.clone()).collect()
+}
+
+fn bytes_per_entry<'a>(trials: impl Iterator<Item = &'a Trial>) -> Option<f64> {
+    let costs = trials.map(|trial| &trial.repeat.cost);
+    let (entries, bytes) = costs.fold((0, 0), |(entries, bytes), cost| {
+        (entries + cost.entries, bytes + cost.checkpoint_bytes)
+    });
+    (entries > 0 && bytes > 0).then(|| bytes as f64 / entries as f64)
+}
+
 fn contradicted(tried: &[Tried], one: &Tried) -> bool {
     let misses = |other: &&Tried| other.waited.n >= FEWEST && !other.seems_to_meet();
     let mut more = tried.iter().filter(misses);
@@ -196,9 +322,6 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
         let waited: Vec<_> = trials.iter().flat_map(|trial| of(trial)).collect();
         let met = |trial: &&&Trial| of(trial).iter().all(|one| one.reading().is_within(limit));
         let interval = tuning.interval(number);
-        let costs = || trials.iter().map(|trial| &trial.repeat.cost);
-        let entries: u64 = costs().map(|cost| cost.entries).sum();
-        let bytes: u64 = costs().map(|cost| cost.checkpoint_bytes).sum();
         let within = waited
             .iter()
             .filter(|one| one.reading().is_within(limit))
@@ -220,7 +343,7 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
             waited: Summary::of(&waited),
             likely_ms: model.map(|model| model.likely_ms(model.log_of(interval))),
             per_hour: model.map(|model| per_hour(model, interval)),
-            bytes_per_entry: (entries > 0 && bytes > 0).then(|| bytes as f64 / entries as f64),
+            bytes_per_entry: bytes_per_entry(trials.into_iter()),
         }
     });
     settings.filter(|one| one.waited.n > 0).collect()

@@ -238,6 +238,9 @@ pub struct Cost {
     /// Of the largest server: data folder at the end, resident memory at the most.
     pub disk_bytes: Option<u64>,
     pub resident_bytes: Option<u64>,
+    /// To their disks, by all servers, as the kernel counts it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub written_bytes: Option<u64>,
 }
 
 /// What predictions are made of, measured in runs of their own before the cells. What could not be measured is

@@ -1,5 +1,6 @@
 //! What a tuning is asked, and what its runs brought.
 
+use super::design::{Design, Limits, Purpose};
 use crate::records::recorded::Program;
 use crate::records::sweep::{Cell, Durability, Interval, Measure, Repeat, Scenario, Target};
 use checker::history::promises::Unit;
@@ -33,12 +34,18 @@ pub struct Tuning {
     pub aimed_per_s: f64,
     /// Bytes of a write of the load: turns bytes of log into entries.
     pub write_bytes: u64,
+    /// Targets besides those of recovery.
+    #[serde(default)]
+    pub limits: Limits,
+    /// Absent in tunings of earlier versions, whose runs differed in more than the setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub design: Option<Design>,
     /// Kept in a file of its own.
     #[serde(skip)]
     pub trials: Vec<Trial>,
 }
 
-/// One run.
+/// One run, one restart, or the writing of one state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trial {
     /// Its scenario and its setting; counts from 1 over all runs.
@@ -48,6 +55,9 @@ pub struct Trial {
     /// How long it took, with all that belongs to a run.
     pub seconds: f64,
     pub repeat: Repeat,
+    /// Its place in the design, where there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<Purpose>,
 }
 
 impl Tuning {

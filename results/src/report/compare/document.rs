@@ -1,26 +1,47 @@
 //! All that is said of a comparison. What changed comes first.
 
+use super::headline;
 use crate::analysis::metrics::{Unit, reading, value};
 use crate::analysis::statistics::Interval;
 use crate::analysis::statistics::family::Design;
 use crate::compare::environments::Environments;
 use crate::compare::{Change, Comparison, Group, Row, Summary, Verdict};
 use crate::report::document::{
-    Block, Document, Facts, Rows, Section, Text, bad, code, footer, good, heading, texts,
+    Block, Document, Facts, Rows, Section, Text, bad, code, explained, footer, good, heading, texts,
 };
 use crate::report::plots::{changes, overlay};
 
+const HOW_TO_READ: &str = "The figures of each side are typical of its runs. The true difference lies in the range in \
+    brackets with 99 % confidence.";
+
 pub fn document(comparison: &Comparison) -> Document {
-    let groups = comparison.groups.iter().map(section);
-    let left_out = Section::new("", "Left out").say(Block::List(texts(&comparison.left_out)));
-    let sections = groups.chain([left_out, method(comparison)]);
+    let groups = comparison
+        .groups
+        .iter()
+        .map(|group| section(comparison, group));
+    let conditions = Section::new("conditions", "Conditions")
+        .say(headline::conditions(comparison))
+        .say(Block::List(texts(
+            comparison
+                .left_out
+                .iter()
+                .map(|what| format!("left out: {what}")),
+        )))
+        .more_all(headline::settings(comparison))
+        .more(method(comparison));
+    let sections = groups.chain([conditions]);
+    // Comparisons of earlier versions have only the counts.
+    let sentence = match comparison.sentence.as_str() {
+        "" => comparison.sentence(),
+        sentence => sentence.to_owned(),
+    };
     let facts = Facts::default()
         .with("base", code(&comparison.base))
         .with("new", code(&comparison.new));
     Document {
         title: format!("{} against {}", comparison.new, comparison.base),
         heading: "Comparison".into(),
-        said: vec![comparison.sentence().into()],
+        said: vec![sentence.into()],
         facts,
         sections: sections.collect(),
         footer: footer(env!("CARGO_PKG_VERSION"), &[]),
@@ -28,7 +49,7 @@ pub fn document(comparison: &Comparison) -> Document {
     }
 }
 
-fn section(group: &Group) -> Section {
+fn section(comparison: &Comparison, group: &Group) -> Section {
     let mut rows: Vec<&Row> = group.rows.iter().collect();
     // Stable: within a verdict the order is that of the catalogue.
     rows.sort_by_key(|row| row.verdict);
@@ -49,7 +70,9 @@ fn section(group: &Group) -> Section {
         .number("new", |row| side(row, &row.new))
         .number("change", |row| change(row))
         .text("verdict", |row| verdict(row, group))
-        .faint(|row| row.verdict == Verdict::NotComparable);
+        .faint(|row| row.verdict == Verdict::NotComparable)
+        .wide(true)
+        .text("what it is", |row| row.metric().map(|metric| metric.help));
     let every = Rows::of(&group.rows)
         .text("metric", name)
         .text("base", |row| values(row, &row.base))
@@ -66,13 +89,23 @@ fn section(group: &Group) -> Section {
     } else {
         &group.name
     };
-    let pictures = changes(group)
+    let picture = changes(group)
         .into_iter()
-        .chain(group.overlays.iter().map(overlay));
+        .map(|picture| Block::Picture(picture, false));
+    let details = Vec::from_iter([table.into()].into_iter().chain(picture));
+    let is_judged = group.not_comparable.is_none();
     Section::new("", title)
-        .say_all(texts(about(group)))
-        .say(table)
-        .pictures(pictures, false)
+        .say_all(is_judged.then(|| headline::table(comparison, group)))
+        .more_all(is_judged.then(|| explained(HOW_TO_READ)))
+        .say(Block::List(texts(about(group))))
+        .say_all(match is_judged {
+            true => vec![Block::folded(
+                format!("All {} measures: {}", group.rows.len(), group.tally()),
+                details,
+            )],
+            false => details,
+        })
+        .pictures(group.overlays.iter().map(overlay), false)
         .more(Block::folded(
             "Every value",
             std::iter::once(every.into()).chain(runs).collect(),
@@ -84,6 +117,12 @@ fn verdict(row: &Row, group: &Group) -> Text {
     match row.verdict {
         Verdict::Regressed => bad("▼ regressed"),
         Verdict::Improved => good("▲ improved"),
+        Verdict::WithinNoise if row.change.is_some_and(Change::excludes_zero) => {
+            match row.change.is_some_and(Change::matters) {
+                true => "not certain: among so many measures this may be chance".into(),
+                false => "too small to matter".into(),
+            }
+        }
         verdict if row.reason.is_empty() || group.not_comparable.is_some() => {
             verdict.to_string().into()
         }
@@ -100,11 +139,26 @@ fn about(group: &Group) -> Vec<String> {
         group.new.paths.len(),
         match group.design {
             Design::Free => "",
-            Design::Paired => ", in pairs of one seed",
+            Design::Paired => ", in pairs of one seed, which fixes requests and faults",
         },
         verdicts(group)
     ));
+    // Two systems have other programs, and each has a version that the other lacks.
+    let of_systems = group.subject.iter().any(|one| one.name == "system");
     for difference in &group.subject {
+        if of_systems
+            && (difference.name == "program" || difference.name.starts_with("version of "))
+        {
+            let own = [&difference.base, &difference.new]
+                .into_iter()
+                .filter(|value| *value != "default");
+            lines.push(format!(
+                "{}: {}",
+                difference.name,
+                Vec::from_iter(own.cloned()).join(" and ")
+            ));
+            continue;
+        }
         lines.push(format!(
             "compared: {} {} and {}",
             difference.name, difference.base, difference.new
@@ -135,7 +189,7 @@ fn verdicts(group: &Group) -> String {
         .map(|(side, count, word)| format!("{count} of {side} {word}"))
         .collect();
     match said.is_empty() {
-        true => ", all valid".to_owned(),
+        true => "; all passed the correctness checks".to_owned(),
         false => format!("; {}", said.join(", ")),
     }
 }
@@ -192,14 +246,14 @@ fn signed(amount: f64, unit: Unit) -> String {
     format!("{sign}{}", value(amount.abs(), unit))
 }
 
-fn method(comparison: &Comparison) -> Section {
-    Section::new("method", "How this is judged").explain(format!(
-            "Base and new are medians over the runs. The change is the ratio of the geometric means (where a value is 0, the \
-             difference of the means) with its 95 % interval (Student's of the pairs, else Welch's) for this measure alone. \
-             Improved and regressed are said only where a change of this size would come up by chance in any of the measures \
-             of the page in at most {:.0} % of comparisons of equal sets (runs dealt to both sides anew, pairs within \
-             themselves; step-down maxT of Westfall and Young), and is at least 2 %. All else is within noise: not shown to \
-             differ, which is less than shown to be equal; the interval says how large a change may still hide.",
-            comparison.alpha * 100.0
-        ))
+fn method(comparison: &Comparison) -> Block {
+    let said = format!(
+        "A side is called better only if the difference is at least 2 % and too large for chance. To find out, the runs are \
+         reassigned to the two sides in many ways: two equal sides would show such a difference, in any measure at all, in at \
+         most {:.0} of 100 comparisons. The table of all measures has medians. There the range of a change is that of this measure alone, with \
+         95 % confidence; so one in twenty of them misses zero by chance. Within noise means not shown to differ, which is less \
+         than shown to be equal. ≥ marks a recovery that had not ended when the next fault came.",
+        comparison.alpha * 100.0
+    );
+    Block::folded("How this is judged", vec![explained(said)])
 }

@@ -1,6 +1,7 @@
 //! How a comparison is said.
 
 mod document;
+mod headline;
 
 use crate::compare::Comparison;
 pub use document::document;

@@ -361,3 +361,69 @@ fn recoveries_that_were_cut_off_make_the_new_side_worse_and_not_better() {
     let back = compare(&new, &base, false);
     assert_eq!(verdict_of(&back, "rto.steady_p95"), Verdict::Improved);
 }
+
+/// Eight pairs, judged as those made in turns are.
+fn in_turns(random: &mut Random, recovery: f64) -> Comparison {
+    let [base, new] = [("one", 1.0), ("other", recovery)].map(|(system, times)| {
+        let mut side = side(random, 8, 1.0);
+        for (seed, run) in side.runs.iter_mut().enumerate() {
+            run.results.seed = seed as u64;
+            run.subject.insert("system".into(), system.into());
+            let recovered = &mut run.results.rto.all.first_success.p50_ms;
+            *recovered = recovered.map(|ms| ms * times);
+        }
+        side
+    });
+    compare_at(&base, &new, true, 0.02)
+}
+
+#[test]
+fn the_top_says_who_recovers_sooner_with_an_interval_and_without_jargon() {
+    let comparison = in_turns(&mut Random::new(32), 0.1);
+    assert!(
+        comparison
+            .sentence
+            .starts_with("other recovers sooner from faults (by "),
+        "{}",
+        comparison.sentence
+    );
+    let effect = &comparison.effects[0];
+    assert_eq!(
+        [&effect.of, &effect.from, &effect.to, &effect.on],
+        ["system", "one", "other", "recovery_ms"]
+    );
+    assert!(
+        effect.pairs == 8 && (effect.low..effect.high).contains(&-370.0) && effect.high < 0.0,
+        "{effect:?}"
+    );
+    let markdown = text::markdown(&comparison);
+    let (top, _) = markdown.split_once("<details>").unwrap();
+    assert!(
+        top.contains("**other is better** by") && !top.contains("p99") && !top.contains("rto"),
+        "{top}"
+    );
+}
+
+#[test]
+fn equal_sides_in_turns_seldom_differ_and_no_interval_without_zero_is_called_noise() {
+    let mut random = Random::new(33);
+    let (mut alarms, mut doubts) = (0, 0);
+    for _ in 0..100 {
+        let comparison = in_turns(&mut random, 1.0);
+        alarms += u32::from(!comparison.sentence.starts_with("No difference"));
+        let said = text::table(&comparison);
+        let rows = comparison.groups[0].rows.iter();
+        for row in rows.filter(|row| row.change.is_some_and(Change::excludes_zero)) {
+            let line = said
+                .lines()
+                .find(|line| line.split_whitespace().next() == Some(&row.metric))
+                .unwrap();
+            assert!(!line.contains("within noise"), "{line}");
+            doubts += 1;
+        }
+    }
+    assert!(
+        alarms <= 5 && doubts > 20,
+        "{alarms} alarms, {doubts} intervals without zero"
+    );
+}

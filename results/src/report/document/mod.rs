@@ -1,7 +1,7 @@
 //! What is said of results, before it has a form. Each kind of result has one function that makes its [`Document`], and
 //! every document can be written in three ways: for a terminal, as Markdown, and as a page that works offline.
 //!
-//! A terminal has room for the answer: pictures, explanations, what is folded and what was given by [`Section::more`] are
+//! A terminal has room for the answer: pictures, explanations and what was given by [`Section::more`] are
 //! left to the other two.
 
 mod markdown;

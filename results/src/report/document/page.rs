@@ -127,11 +127,11 @@ impl Render for Table {
         let line = |row: &Row| {
             let cells = self.columns.iter().zip(&long).zip(&row.cells);
             html! {
-                tr.faint[row.faint] { @for ((column, long), cell) in cells { td class=[class(column, *long)] { (cell) } } }
+                tr.faint[row.faint] { @for ((column, long), cell) in cells { td class=[class(column, *long)] data-name=[(self.stacked && column.number).then_some(&column.title)] { (cell) } } }
             }
         };
         html! {
-            div.scroll.tall[self.rows.len() > ROWS_MAX] { table.fit[narrow && !long.contains(&true)] {
+            div.scroll.tall[self.rows.len() > ROWS_MAX] { table.stacked[self.stacked].fit[narrow && !long.contains(&true)] {
                 thead {
                     (self.groups())
                     tr { @for column in &self.columns {

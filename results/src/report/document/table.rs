@@ -6,6 +6,7 @@ use super::Text;
 pub struct Table {
     pub(super) columns: Vec<Column>,
     pub(super) rows: Vec<Row>,
+    pub(super) stacked: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -42,6 +43,7 @@ impl<T> Rows<T> {
             wide: false,
             table: Table {
                 columns: Vec::new(),
+                stacked: false,
                 rows: vec![Row::default(); of.len()],
             },
             of,
@@ -92,6 +94,12 @@ impl<T> Rows<T> {
     /// Whether the columns from here on are too much for a terminal.
     pub fn wide(mut self, wide: bool) -> Self {
         self.wide = wide;
+        self
+    }
+
+    /// On a phone each row becomes a paragraph, so that nothing of it has to be scrolled to.
+    pub fn stacked(mut self) -> Self {
+        self.table.stacked = true;
         self
     }
 

@@ -99,11 +99,13 @@ fn written(block: &Block) -> String {
             .map(|line| format!("  {}\n", word(line)))
             .collect(),
         Block::Card(card) => judged(card),
-        Block::Explains(_)
-        | Block::Terms(_)
-        | Block::Verbatim(_)
-        | Block::Picture(..)
-        | Block::Folded(_) => String::new(),
+        Block::Explains(_) | Block::Terms(_) | Block::Verbatim(_) | Block::Picture(..) => {
+            String::new()
+        }
+        Block::Folded(folded) => {
+            let body: String = folded.blocks.iter().map(written).collect();
+            format!("\n  {}\n{body}", plain(&folded.summary))
+        }
     }
 }
 

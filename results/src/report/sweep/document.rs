@@ -6,6 +6,7 @@ use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, badged, code, explained, footer,
     good, heading, report_of, texts,
 };
+use crate::report::effects;
 use crate::report::plots::sweep::{Mark, costs, durations, interval_words, phases};
 use crate::sweep::{
     Chart, Costs, CurveCell, Findings, Interval, Judged, Loss, Measure, Optimum, STEP, Sweep,
@@ -30,6 +31,7 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
         Section::new("limits", "What limits this").say(Block::List(texts(&findings.remarks))),
         recommendation(findings),
         recoveries(findings),
+        changes(findings),
         losses(sweep, findings),
         cost(sweep, findings),
         method(sweep, findings),
@@ -60,6 +62,16 @@ fn violations(sweep: &Sweep, findings: &Findings) -> impl Iterator<Item = Card> 
                 .collect(),
         }
     })
+}
+
+fn changes(findings: &Findings) -> Section {
+    let rows = Rows::of(&findings.effects).text("after", |one| one.scenario.name());
+    let rows =
+        effects::columns(rows, |one| &one.effect).text("with", |one| words::assigned(&one.held));
+    let how = (!findings.effects.is_empty()).then(|| explained(effects::HOW_TO_READ));
+    Section::new("effects", "What changes a recovery")
+        .more(rows)
+        .more_all(how)
 }
 
 fn recommendation(findings: &Findings) -> Section {

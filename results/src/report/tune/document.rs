@@ -1,5 +1,6 @@
 //! All that is said of a tuning. The one script of the page moves the target.
 
+use super::controlled::{Said, targets};
 use super::picture::{Scale, entry, picture};
 use super::words::{after, rate, sentences};
 use crate::amounts::{duration, optional, size};
@@ -17,6 +18,7 @@ pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
     let verdict = match answer.outcome {
         _ if !answer.violations.is_empty() => (Tone::Bad, "violation"),
         Outcome::Found => (Tone::Good, "found"),
+        Outcome::Indifferent => (Tone::Good, "indifferent"),
         Outcome::Impossible => (Tone::Bad, "no setting"),
         Outcome::Unsure => (Tone::Doubt, "unsure"),
     };
@@ -24,31 +26,39 @@ pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
         .with("seed", tuning.seed)
         .with_any("program", tuning.program.as_ref())
         .with_all(&tuning.machine);
-    let sections = [
-        curve(tuning, answer),
-        tried(answer),
-        answer.beyond.as_ref().map_or(Section::new("", ""), further),
-        runs(tuning),
+    let said = Said::of(tuning, answer);
+    let mut sections = said
+        .as_ref()
+        .map_or_else(|| vec![tried(answer)], Said::results);
+    sections.push(curve(tuning, answer));
+    sections.extend(said.as_ref().map(Said::conditions));
+    sections.extend(answer.beyond.as_ref().map(further));
+    sections.push(runs(tuning));
+    let method = said.as_ref().map_or(
+        "First a run in which the log grows and no checkpoint comes. Then runs at the setting that follows from it, and at one \
+         with rarer checkpoints. Faults come at random moments, so that they meet checkpoints of all ages.",
+        Said::method,
+    );
+    sections.push(
         Section::new("method", "How this was found")
-            .more(
-                "First a run in which the log grows and no checkpoint comes: it tells what replaying takes. Then runs at the \
-                 setting that follows from it, and at one with checkpoints half as often, until both are sure or the time is \
-                 over. Faults come at random moments, so that they meet checkpoints of all ages.",
-            )
+            .more(method)
             .more(facts),
-    ];
+    );
+    let control = said.as_ref().and_then(Said::control);
+    let mut commands = Vec::from_iter(control.map(|command| ("repeat the control with", command)));
+    commands.push(("go on with", format!("{} --for 10m", tuning.resume)));
     Document {
         title: format!("Tuning {}", tuning.system),
         verdict: Some((verdict.0, verdict.1.to_owned())),
         heading: format!(
             "Checkpoint interval of {} for {}",
             tuning.system,
-            words::target(tuning.target)
+            targets(tuning)
         )
         .into(),
         said: texts(sentences(tuning, answer)),
-        commands: vec![("go on with", tuning.resume.clone())],
-        sections: sections.into(),
+        commands,
+        sections,
         footer: footer(
             &format!("{}, begun {}", tuning.version, tuning.started),
             &["results.json"],
@@ -61,15 +71,20 @@ pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
 fn curve(tuning: &Tuning, answer: &Answer) -> Section {
     let section = Section::new(
         "curve",
-        format!("Recovery from {}, against its cost", after(tuning.after)),
+        format!(
+            "Recovery from {}, by the number of checkpoints",
+            after(tuning.after)
+        ),
     );
     let Some(scale) = Scale::of(tuning, answer) else {
         return section;
     };
     section
-        .more(Block::Drawn(PreEscaped(picture(tuning, answer, &scale).within(400, 1.6)), Vec::new()))
-        .explain("Each point is a recovery. The line is computed from all of them: what 95 of 100 recoveries end within, with \
-             faults at random moments.")
+        .more(Block::Drawn(
+            PreEscaped(picture(tuning, answer, &scale).within(400, 1.6)),
+            Vec::new(),
+        ))
+        .explain("Each point is a recovery. The line is what 95 of 100 recoveries end within.")
         .more(Block::Drawn(slider(tuning, answer, &scale), Vec::new()))
 }
 
@@ -86,7 +101,9 @@ fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
                 input #target type="range" min="0" max=(entries.len() - 1) value=(at)
                     data-choices=(serde_json::Value::from(entries).to_string());
                 p #choice.value.small {}
-                p.note { "Computed, not run: " code { "shakedown tune" } " with that target tries it." }
+                @if answer.controlled.is_none() {
+                    p.note { "Computed, not run: " code { "shakedown tune" } " with that target tries it." }
+                }
             }
         }
     }
@@ -143,11 +160,15 @@ fn further(beyond: &Beyond) -> Section {
 }
 
 fn runs(tuning: &Tuning) -> Section {
-    let rows = Rows::of(&tuning.trials)
+    let is_run = |trial: &&Trial| !trial.repeat.run.is_empty() || !trial.repeat.reason.is_empty();
+    let rows = Rows::of(tuning.trials.iter().filter(is_run))
         .number("run", |trial| trial.cell.number)
         .text("fault", |trial| trial.cell.scenario.name())
         .text("setting", |trial: &&Trial| {
-            code(words::assigned(&trial.cell.settings))
+            match trial.cell.settings.is_empty() {
+                true => "today's".into(),
+                false => code(words::assigned(&trial.cell.settings)),
+            }
         })
         .number("recoveries", |trial| trial.repeat.recoveries.len())
         .number("took", |trial| format!("{:.0} s", trial.seconds))

@@ -31,6 +31,7 @@ impl Scale {
         let seen = points(tuning, answer).into_iter().map(|(_, ms)| ms);
         let most = times
             .chain(seen)
+            .chain(answer.tried.iter().filter_map(|one| one.likely_ms))
             .chain(tuning.target.rto_ms)
             .fold(1.0, f64::max);
         Some(Self {
@@ -42,6 +43,20 @@ impl Scale {
 
 /// Every recovery at a setting that was tried: checkpoints in an hour, and its time.
 fn points(tuning: &Tuning, answer: &Answer) -> Vec<(f64, f64)> {
+    if let (Some(found), Some(design)) = (&answer.controlled, &tuning.design) {
+        let levels = found
+            .factor(design)
+            .map_or(Vec::new(), |factor| found.levels(factor));
+        let of_levels = levels
+            .iter()
+            .zip(&answer.tried)
+            .flat_map(|((_, one), tried)| {
+                one.recoveries
+                    .iter()
+                    .filter_map(|one| Some((tried.per_hour?, one.reading().known())))
+            });
+        return of_levels.collect();
+    }
     let measure = tuning.measure();
     let of = |number: u64| {
         let tried = answer.tried.iter().find(|one| one.number == number);
@@ -64,12 +79,27 @@ pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Pictur
     Picture::draw("tuning", title, FRAME, |canvas| {
         canvas.rows(y, y.steps(5), duration);
         canvas.columns(x, x.powers_of_ten(), rate);
-        let (what, below) = ("checkpoints in an hour: what it costs", bottom + 32);
+        let (what, below) = ("checkpoints in an hour", bottom + 32);
         canvas.label(what, ((left + right) / 2, below), Font::SMALL, Side::Center);
-        // At every place its curve would have steps.
-        let choices = answer.choices.iter().step_by(5);
-        let choices = choices.chain(answer.choices.last());
-        let line = choices.map(|one| (x.at(one.per_hour), y.at(one.target_ms)));
+        let line: Vec<(f64, f64)> = match answer.controlled {
+            Some(_) => answer
+                .tried
+                .iter()
+                .filter_map(|one| one.per_hour.zip(one.likely_ms))
+                .collect(),
+            None => {
+                // At every place its curve would have steps.
+                let choices = answer
+                    .choices
+                    .iter()
+                    .step_by(5)
+                    .chain(answer.choices.last());
+                choices.map(|one| (one.per_hour, one.target_ms)).collect()
+            }
+        };
+        let line = line
+            .into_iter()
+            .map(|(per_hour, ms)| (x.at(per_hour), y.at(ms)));
         canvas.path(line, Color::Blue, Line::Solid(2));
         for (per_hour, ms) in points(tuning, answer) {
             canvas.dot((x.at(per_hour), y.at(ms)), 2, Color::Muted, 0.7);

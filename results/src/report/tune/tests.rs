@@ -34,6 +34,7 @@ fn trial(number: Option<u64>, scenario: Scenario, logs: &[u64]) -> Trial {
         },
         number,
         seconds: 60.0,
+        purpose: None,
         repeat,
     }
 }
@@ -64,6 +65,8 @@ fn tuning() -> Tuning {
         budget_s: 600.0,
         aimed_per_s: 1_000.0,
         write_bytes: 1_024,
+        limits: Limits::default(),
+        design: None,
         trials: vec![
             trial(None, Scenario::KillAll, &growing),
             trial(Some(40_000), Scenario::KillAll, &ages),
@@ -183,4 +186,25 @@ fn what_was_run_before_a_kill_is_there_after_it() {
     let read = Store::read(dir.path()).unwrap();
     assert_eq!(read.trials, tuning.trials[..2]);
     assert!((read.left_s() - 480.0).abs() < 1e-9);
+}
+
+#[test]
+fn runs_without_a_control_name_no_cause_and_no_endless_margin() {
+    let mut tuning = tuning();
+    for recovery in tuning
+        .trials
+        .iter_mut()
+        .flat_map(|trial| &mut trial.repeat.recoveries)
+    {
+        recovery.service = Some(Waited::Ms(0.0));
+    }
+    let said = text(&tuning, &Answer::explained(&tuning));
+    assert!(
+        said.contains("meets RTO") && said.contains("don't show what the setting causes"),
+        "{said}"
+    );
+    assert!(
+        !said.contains("inf times") && !said.contains("thousand entries"),
+        "{said}"
+    );
 }

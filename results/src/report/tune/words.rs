@@ -5,9 +5,6 @@ use crate::report::sweep::words;
 use crate::sweep::{Durability, Scenario};
 use crate::tune::{Answer, Outcome, Tried, Tuning};
 
-/// Predictions that are further off say that the log is not what matters.
-const FAR_OFF: f64 = 0.2;
-
 /// What a scenario does, as the end of "recovery from".
 pub(super) fn after(scenario: Scenario) -> &'static str {
     match scenario {
@@ -29,6 +26,9 @@ pub(super) fn sentences(tuning: &Tuning, answer: &Answer) -> Vec<String> {
             "{} of the runs proved a violation: see {run} before anything else.",
             answer.violations.len()
         ));
+    }
+    if let Some(said) = super::controlled::Said::of(tuning, answer) {
+        return [lines, said.sentences(), loss(tuning, answer)].concat();
     }
     match (answer.outcome, answer.chosen()) {
         (Outcome::Found, Some(chosen)) => {
@@ -58,37 +58,20 @@ pub(super) fn sentences(tuning: &Tuning, answer: &Answer) -> Vec<String> {
         )),
     }
     lines.extend(loss(tuning, answer));
-    if let Some(model) = &answer.model {
-        let slope = model.line.slope * 1e3;
-        lines.push(match slope > 0.0 {
-            true => format!(
-                "A thousand entries more in the log make a recovery {} longer; without any it takes {}.",
-                duration(slope),
-                duration(model.expected_ms(0.0))
-            ),
-            false => format!(
-                "Recoveries did not grow with the log, up to {} entries: {} on average.",
-                count(model.longest as u64),
-                duration(model.expected_ms(0.0))
-            ),
-        });
-    }
-    if let Some(off) = answer.off {
-        lines.push(format!(
-            "Runs were {} off what those before them had predicted, on average{}.",
-            words::percent(off),
-            match off > FAR_OFF {
-                true => ": recoveries depend on more than the log, such as all that was ever written, the load or elections",
-                false => "",
-            }
-        ));
-    }
+    lines.push(
+        "An earlier version began this tuning. Its runs differ in length and state as well, so they don't show what the \
+         setting causes: a new tuning does."
+            .into(),
+    );
     lines
 }
 
 fn evidence(tuning: &Tuning, chosen: &Tried, after: &str) -> String {
     let p95 = words::quantile(chosen.waited.p95);
-    let margin = tuning.target.rto_ms.zip(chosen.waited.p95);
+    let margin = tuning
+        .target
+        .rto_ms
+        .zip(chosen.waited.p95.filter(|p95| p95.ms > 0.0));
     let margin = margin.map_or(String::new(), |(target, p95)| {
         format!(", {:.1} times within the target", target / p95.ms)
     });

@@ -1,0 +1,338 @@
+//! Lays out the variants of a tuning, and how many writes each gets.
+//!
+//! All variants take the same writes. Intervals are chosen so that these end shortly before a checkpoint is due: each is
+//! restarted with its longest log.
+
+use crate::run::prefill::VALUE;
+use crate::spec::Size;
+use results::tune::{Design, Factor, Level, Method, STATE_SIZE, Tuning, two_digits};
+use std::collections::BTreeMap;
+use systems::{IntervalSetting, System, Unit};
+
+/// Of the time, so much goes into writing states; two of them are kept for intervals between those of the screening.
+const WRITING: f64 = 0.45;
+const LATER_STATES: usize = 2;
+/// What killing a cluster and copying its folders take, in seconds.
+const KEEPING_S: f64 = 2.0;
+/// The load stays below this share of what the store can take, so that all variants keep its pace.
+const HEADROOM: f64 = 0.8;
+/// Writes of a state unless the user says otherwise.
+const WRITES: std::ops::RangeInclusive<u64> = 500..=2_000_000;
+/// Where runs are made, the load of one is this share of the time, within these seconds.
+const RUN: (f64, f64, f64) = (1.0 / 30.0, 8.0, 120.0);
+/// How many intervals the writes of a state are, from level to level; the screening takes the first and this one.
+const PARTS: [u64; 9] = [1, 2, 5, 10, 20, 50, 100, 200, 500];
+const SHORT: u64 = 20;
+/// Bytes and seconds are known only roughly, so the last of their intervals is filled no further than this.
+const FILLED: f64 = 0.85;
+/// Bytes that a log takes for a write besides its value, roughly.
+const ENTRY_BYTES: u64 = 64;
+
+/// The settings of a system that may change a recovery.
+pub struct Candidates {
+    pub intervals: Vec<IntervalSetting>,
+    pub others: Vec<(&'static str, Vec<String>)>,
+}
+
+/// What a pilot found.
+#[derive(Clone, Copy)]
+pub struct Speed {
+    pub deploy_s: f64,
+    pub most_per_s: f64,
+}
+
+impl Candidates {
+    pub fn of(system: &dyn System) -> Self {
+        Self {
+            intervals: system.intervals(),
+            others: system.recovery_settings(),
+        }
+    }
+}
+
+/// The design with the most writes whose states fit into the time.
+pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: Speed) -> Design {
+    let mut rate = tuning.aimed_per_s;
+    // By halves, so that tunings on one machine come to the same.
+    while asked.method == Method::Restarts && rate > (HEADROOM * speed.most_per_s).max(2.0) {
+        rate /= 2.0;
+    }
+    let with = |writes: u64| {
+        let mut design = Design {
+            writes,
+            writes_per_s: rate,
+            ..asked.clone()
+        };
+        while !asked.fixed_prefill && design.prefill_bytes / VALUE > writes * 2 / 5 {
+            design.prefill_bytes /= 2;
+        }
+        let keys = design.prefill_bytes.div_ceil(VALUE);
+        design.setup_s = speed.deploy_s + keys as f64 / speed.most_per_s + KEEPING_S;
+        design.load_s = writes.saturating_sub(keys) as f64 / rate;
+        Layout { tuning, design }.of(candidates)
+    };
+    if let Some(writes) = asked.fixed_writes {
+        return with(writes);
+    }
+    let fits = |design: &Design| match asked.method {
+        Method::Restarts => {
+            let states = super::steps::screened(design).len() + LATER_STATES;
+            // Fewer writes save little where deploying takes the time.
+            let is_cheap = design.setup_s + design.load_s <= 1.5 * (speed.deploy_s + KEEPING_S);
+            is_cheap
+                || states as f64 * (design.setup_s + design.load_s) <= WRITING * tuning.budget_s
+        }
+        Method::Runs => design.load_s <= (RUN.0 * tuning.budget_s).clamp(RUN.1, RUN.2),
+    };
+    let least = if asked.fixed_prefill {
+        asked.prefill_bytes / VALUE * 6 / 5
+    } else {
+        0
+    };
+    let round = (2..12).flat_map(|digits| [1, 2, 5].map(|first| first * 10u64.pow(digits)));
+    let mut designs = round
+        .filter(|writes| *writes >= least.max(*WRITES.start()))
+        .map(with);
+    let smallest = designs.next().expect("a spec bounds the prefill");
+    designs
+        .take_while(|design| WRITES.contains(&design.writes) && fits(design))
+        .last()
+        .unwrap_or(smallest)
+}
+
+/// The writes that are really made: elections and upkeep add a few entries, which must not bring on the next checkpoint.
+pub fn writes_made(design: &Design) -> u64 {
+    design.writes.saturating_sub((design.writes / 250).max(30))
+}
+
+type Changes = BTreeMap<String, String>;
+
+struct Layout<'a> {
+    tuning: &'a Tuning,
+    design: Design,
+}
+
+impl Layout<'_> {
+    fn of(mut self, candidates: &Candidates) -> Design {
+        self.design.variants = vec![Changes::new()];
+        let (only, values) = (self.design.only.clone(), self.design.values.clone());
+        // An interval that the servers are told nothing of is tried only when it is named.
+        let mut intervals = candidates.intervals.clone();
+        intervals.retain(|setting| {
+            self.today(setting.key).is_some() || only.as_deref() == Some(setting.key)
+        });
+        let is_asked = |key: &str| only.as_deref().is_none_or(|only| only == key);
+        for setting in intervals.iter().filter(|setting| is_asked(setting.key)) {
+            self.interval(setting, &self.held(&intervals, setting.key));
+        }
+        let is_interval = |key: &str| intervals.iter().any(|setting| setting.key == key);
+        let held = self.held(&intervals, "");
+        // Runs are too few to share among more factors.
+        let has_room = self.design.method == Method::Restarts;
+        match &only {
+            Some(key) if is_interval(key) => {}
+            Some(key) if !values.is_empty() => self.choice(key, &values, &held),
+            _ => {
+                for (key, values) in &candidates.others {
+                    if is_asked(key) && !is_interval(key) && (has_room || only.is_some()) {
+                        self.choice(key, values, &held);
+                    }
+                }
+            }
+        }
+        // An interval that is a share of the state would change with it.
+        if has_room
+            && values.is_empty()
+            && intervals
+                .iter()
+                .all(|setting| setting.unit != Unit::Percent)
+        {
+            self.state_size(&held);
+        }
+        self.design
+    }
+
+    fn today(&self, key: &str) -> Option<String> {
+        match key {
+            STATE_SIZE => Some(Size(self.design.prefill_bytes).to_string()),
+            _ => self.design.settings.get(key).cloned(),
+        }
+    }
+
+    fn variant(&mut self, held: &Changes, key: &str, value: Option<&str>) -> usize {
+        let mut changes = held.clone();
+        let changed = value.filter(|value| self.today(key).as_deref() != Some(value));
+        changes.extend(changed.map(|value| (key.to_owned(), value.to_owned())));
+        let variants = &mut self.design.variants;
+        variants
+            .iter()
+            .position(|known| *known == changes)
+            .unwrap_or_else(|| {
+                variants.push(changes);
+                variants.len() - 1
+            })
+    }
+
+    /// The writes of a state in the unit of an interval, and how many writes one of that unit is.
+    fn span(&self, unit: Unit) -> (f64, f64) {
+        let design = &self.design;
+        let (writes, keys) = (
+            writes_made(design) as f64,
+            (design.prefill_bytes / VALUE) as f64,
+        );
+        let entry = (self.tuning.write_bytes + ENTRY_BYTES) as f64;
+        let (state, later) = (
+            keys * (VALUE + ENTRY_BYTES) as f64,
+            (writes - keys).max(0.0) * entry,
+        );
+        match unit {
+            Unit::Entries => (writes, 1.0),
+            Unit::Bytes => (state + later, 1.0 / entry),
+            Unit::Percent => (
+                100.0 * later / state.max(entry),
+                state.max(entry) / entry / 100.0,
+            ),
+            Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => (
+                design.setup_s - KEEPING_S + design.load_s,
+                design.writes_per_s,
+            ),
+        }
+    }
+
+    /// The number of which the writes of a state are nearly so many intervals.
+    fn number(&self, setting: &IntervalSetting, parts: u64) -> u64 {
+        let number = match setting.unit {
+            Unit::Entries => self.design.writes / parts,
+            unit => two_digits_up(self.span(unit).0 / (parts as f64 - 1.0 + FILLED)),
+        };
+        number.clamp(setting.from, setting.to.max(setting.from))
+    }
+
+    /// Checkpoints by bytes or seconds come at slightly other moments in each cluster, and a log that is longer by chance would
+    /// pass for an effect of what is varied. So while one setting is tried, other such intervals are longer than the writes.
+    fn held(&self, intervals: &[IntervalSetting], varied: &str) -> Changes {
+        let disturbs = |setting: &&IntervalSetting| {
+            let today = self
+                .today(setting.key)
+                .and_then(|value| number_of(setting, &value));
+            let between = self.number(setting, SHORT) + 1..self.number(setting, 1);
+            setting.key != varied
+                && setting.unit != Unit::Entries
+                && today.is_some_and(|number| between.contains(&number))
+        };
+        let held = intervals
+            .iter()
+            .filter(disturbs)
+            .filter(|_| self.design.method == Method::Restarts);
+        held.map(|setting| {
+            (
+                setting.key.to_owned(),
+                setting.unit.text(self.number(setting, 1)),
+            )
+        })
+        .collect()
+    }
+
+    fn interval(&mut self, setting: &IntervalSetting, held: &Changes) {
+        let (span, writes_per_unit) = self.span(setting.unit);
+        let today = self.today(setting.key);
+        let text = |parts| setting.unit.text(self.number(setting, parts));
+        let mut screened = self.design.values.clone();
+        let mut values = screened.clone();
+        if values.is_empty() {
+            if self.number(setting, SHORT) as f64 > FILLED * span {
+                return self.design.out_of_reach.push(setting.key.to_owned());
+            }
+            // Today's value is one end of the screening where it can be, which saves a state.
+            let number = |value: &str| number_of(setting, value).unwrap_or(u64::MAX);
+            let short = today
+                .clone()
+                .filter(|value| number(value) <= self.number(setting, 5));
+            let long = today
+                .clone()
+                .filter(|value| number(value) >= self.number(setting, 1));
+            screened = vec![
+                short.unwrap_or_else(|| text(SHORT)),
+                long.unwrap_or_else(|| text(1)),
+            ];
+            values = PARTS.map(text).into();
+        } else if values.len() == 1 {
+            screened.extend(today.clone());
+        }
+        values.extend(today);
+        values.sort_by_key(|value| (number_of(setting, value).unwrap_or(u64::MAX), value.clone()));
+        values.dedup();
+        let levels = values.into_iter().map(|value| {
+            let number = number_of(setting, &value);
+            Level {
+                variant: self.variant(held, setting.key, Some(&value)),
+                screened: screened.contains(&value),
+                interval: number.map(|number| number as f64 * writes_per_unit),
+                log: Some(number.map_or(span, |number| span % number as f64) * writes_per_unit),
+                number,
+                value,
+            }
+        });
+        let factor = Factor {
+            name: setting.key.to_owned(),
+            unit: Some(setting.unit),
+            levels: levels.collect(),
+        };
+        self.design.factors.push(factor);
+    }
+
+    /// Holds each of the values against today's.
+    fn choice(&mut self, key: &str, values: &[String], held: &Changes) {
+        let today = self.today(key).unwrap_or_else(|| "default".into());
+        let others = values
+            .iter()
+            .filter(|value| **value != today)
+            .map(|value| Some(value.as_str()));
+        let levels = Vec::from_iter([None].into_iter().chain(others).map(|value| Level {
+            value: value.unwrap_or(&today).to_owned(),
+            variant: self.variant(held, key, value),
+            screened: true,
+            ..Level::default()
+        }));
+        if levels.len() > 1 {
+            self.design.factors.push(Factor {
+                name: key.to_owned(),
+                unit: None,
+                levels,
+            });
+        }
+    }
+
+    /// The same number of writes, and so the same log, over twice as many keys; or over half as many if they are too few.
+    fn state_size(&mut self, held: &Changes) {
+        let bytes = self.design.prefill_bytes;
+        let other = match 2 * bytes / VALUE < writes_made(&self.design) {
+            true => 2 * bytes,
+            false => bytes / 2,
+        };
+        self.choice(STATE_SIZE, &[Size(other).to_string()], held);
+    }
+}
+
+/// What a value of an interval counts; `None`: no checkpoint comes.
+fn number_of(setting: &IntervalSetting, value: &str) -> Option<u64> {
+    let word = value
+        .split_whitespace()
+        .next()
+        .filter(|_| setting.never != Some(value))?;
+    let with_unit = || match setting.unit {
+        Unit::Bytes => text::units::size(word),
+        _ => Some(text::units::duration(word)?.as_secs().max(1)),
+    };
+    word.parse()
+        .ok()
+        .or_else(with_unit)
+        .filter(|number| *number > 0)
+}
+
+/// No less than a number, and easy to read.
+fn two_digits_up(number: f64) -> u64 {
+    let down = two_digits(number);
+    let step = 10u64.pow(down.checked_ilog10().unwrap_or_default().saturating_sub(1));
+    down + if (down as f64) < number { step } else { 0 }
+}

@@ -1,0 +1,422 @@
+//! Makes the trials that [`steps`] asks for, and writes each down.
+
+use super::TuneEngine;
+use super::design::{self, Candidates, Speed};
+use super::restarts::Restarts;
+use super::steps::{self, CHECK_S, TuningStep};
+use crate::campaigns::sweep::grid::Point;
+use crate::campaigns::sweep::maker::Maker;
+use crate::campaigns::sweep::queue::Task;
+use crate::campaigns::sweep::schedule::{self, QUIET};
+use crate::campaigns::sweep::shared::PlannedRun;
+use crate::campaigns::sweep::spec::SweepSpec;
+use crate::exit::{Failure, Result};
+use crate::run::prepare::{self, Checked};
+use crate::run::session::Session;
+use crate::spec::{Setting, Size, Span};
+use results::amounts::{count, duration};
+use results::sweep::{Cell, Durability, Repeat, Scenario};
+use results::trials;
+use results::tune::{
+    Controlled, Design, Method, Outcome, Purpose, STATE_SIZE, Store, TODAY, Trial, Tuning,
+};
+use std::time::{Duration, Instant};
+use systems::USUALLY_ANSWERS;
+
+/// Where runs are made there is no pilot: deploying is taken to need so many seconds.
+const DEPLOY_S: f64 = 3.0;
+/// In a run: the least time from one fault to the next, in seconds, and the most faults.
+const FAULT_S: f64 = 4.0;
+const MOST_FAULTS: u32 = 10;
+
+/// Until there is an answer, the time is over, or it is interrupted.
+pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session, maker: Maker) -> Result<()> {
+    let tuning = Store::read(engine.store.path())?;
+    let design = tuning.design.clone().unwrap_or_default();
+    let mut trials = Trials {
+        engine,
+        session,
+        maker,
+        tuning,
+        design,
+        since: Instant::now(),
+    };
+    let states = engine.store.path().join("states");
+    let check = match trials.design.method {
+        Method::Runs => trials.measure(None).await?,
+        Method::Restarts => {
+            let mut restarts =
+                Restarts::open(session.environment(), engine.base.nodes, &states).await?;
+            let (mut interrupt, left) = (session.interrupt().watch(), trials.left());
+            let measured = tokio::select! {
+                measured = tokio::time::timeout(left, trials.measure(Some(&mut restarts))) => measured.ok(),
+                _ = interrupt.wait_for(|happened| *happened) => None,
+            };
+            restarts.close().await?;
+            match measured {
+                Some(check) => check?,
+                None => trials
+                    .record(Purpose::Unfinished, TODAY, Repeat::default())
+                    .map(|()| None)?,
+            }
+        }
+    };
+    if let Some(variant) = check {
+        trials.check(variant).await?;
+    }
+    // They are large, and stay only where somebody is likely to go on.
+    let found = Controlled::of(&trials.tuning, &trials.design);
+    match session.interrupt().happened()
+        || found.outcome == Outcome::Unsure && found.tuned.is_some()
+    {
+        true if states.exists() => trials.note(&format!(
+            "the servers' data stay in {} for going on",
+            states.display()
+        )),
+        _ => testbed::files::remove_folder(&states)?,
+    }
+    Ok(())
+}
+
+struct Trials<'a> {
+    engine: &'a TuneEngine<'a>,
+    session: &'a Session,
+    maker: Maker,
+    tuning: Tuning,
+    design: Design,
+    /// The end of the last trial.
+    since: Instant,
+}
+
+impl Trials<'_> {
+    /// Everything but the judged run at the end; returns the variant of that, if one is due.
+    async fn measure(&mut self, mut restarts: Option<&mut Restarts>) -> Result<Option<usize>> {
+        if !self.design.is_laid_out() || steps::next(&self.tuning, &self.design, |_| true).is_some()
+        {
+            let (folder, now) = (self.engine.store.path(), self.checked(TODAY)?.program()?);
+            crate::campaigns::same_program(
+                folder,
+                &self.tuning.program,
+                &now,
+                "name that one by --binary, or begin anew",
+            )?;
+        }
+        if !self.design.is_laid_out() {
+            self.lay_out(restarts.as_deref()).await?;
+        }
+        while !self.session.interrupt().happened() {
+            let has_state = |variant| {
+                restarts
+                    .as_ref()
+                    .is_some_and(|restarts| restarts.has_state(variant))
+            };
+            match (
+                steps::next(&self.tuning, &self.design, has_state),
+                &mut restarts,
+            ) {
+                (Some(TuningStep::Check(variant)), _) => return Ok(Some(variant)),
+                (Some(TuningStep::State(variant)), Some(restarts)) => {
+                    self.state(restarts, variant).await?
+                }
+                (Some(TuningStep::Rounds(rounds, variants)), restarts) => {
+                    for round in rounds {
+                        self.round(restarts.as_deref_mut(), round, &variants)
+                            .await?;
+                    }
+                }
+                _ => break,
+            }
+        }
+        Ok(None)
+    }
+
+    async fn lay_out(&mut self, restarts: Option<&Restarts>) -> Result<()> {
+        let today = self.checked(TODAY)?;
+        let speed = match restarts {
+            Some(restarts) => {
+                self.note("measuring how fast the store takes writes");
+                let speed = restarts.pilot(&today).await?;
+                let mut repeat = Repeat::default();
+                repeat.cost.entries_per_s = speed.most_per_s;
+                self.record(Purpose::Pilot, TODAY, repeat)?;
+                speed
+            }
+            None => Speed {
+                deploy_s: DEPLOY_S,
+                most_per_s: 2.0 * self.tuning.aimed_per_s,
+            },
+        };
+        self.design = design::lay_out(
+            &self.tuning,
+            &self.design,
+            &Candidates::of(today.system.as_ref()),
+            speed,
+        );
+        self.tuning.design = Some(self.design.clone());
+        self.engine.store.settle(&self.tuning)?;
+        let names = Vec::from_iter(
+            self.design
+                .factors
+                .iter()
+                .map(|factor| factor.name.as_str()),
+        );
+        self.note(&format!(
+            "screening {}, with {} writes at {} a second",
+            names.join(", "),
+            count(self.design.writes),
+            count(self.design.writes_per_s as u64)
+        ));
+        Ok(())
+    }
+
+    async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
+        self.note(&format!("writing a state with {}", self.name(variant)));
+        let (checked, progress) = (self.checked(variant)?, self.session.progress());
+        let written = restarts
+            .write_state(variant, &checked, &self.design, self.tuning.seed, progress)
+            .await;
+        let (cost, log) = written.map_err(|failure| failure.of(self.name(variant)))?;
+        self.record(
+            Purpose::State { variant, log },
+            variant,
+            Repeat {
+                cost,
+                ..Repeat::default()
+            },
+        )
+    }
+
+    async fn round(
+        &mut self,
+        mut restarts: Option<&mut Restarts>,
+        round: u32,
+        variants: &[usize],
+    ) -> Result<()> {
+        let seed = trials::seed(self.tuning.seed, round);
+        let mut times = Vec::new();
+        for variant in trials::order(self.tuning.seed, round, variants.iter().copied()) {
+            let purpose = Purpose::Recovery { variant, round };
+            let Some(restarts) = &mut restarts else {
+                if !self.session.interrupt().happened() {
+                    self.note(&format!("round {round}, {}", self.name(variant)));
+                    self.run(
+                        purpose,
+                        variant,
+                        self.tuning.after,
+                        self.design.load_s,
+                        seed,
+                    )
+                    .await?;
+                }
+                continue;
+            };
+            let checked = self.checked(variant)?;
+            let answers = checked
+                .system
+                .servers()
+                .map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
+            let limit = 2 * answers.max(Duration::from_secs_f64(
+                self.tuning.target.rto_ms.unwrap_or_default() / 1e3,
+            ));
+            let recovered = restarts.recover(variant, &checked, limit).await;
+            let recovered = recovered
+                .map_err(|failure| failure.of(format!("restart with {}", self.name(variant))))?;
+            times.extend(
+                recovered
+                    .service
+                    .map(|waited| (variant, duration(waited.reading().known()))),
+            );
+            self.record(
+                purpose,
+                variant,
+                Repeat {
+                    seed,
+                    recoveries: vec![recovered],
+                    ..Repeat::default()
+                },
+            )?;
+        }
+        times.sort();
+        let times = Vec::from_iter(
+            times
+                .iter()
+                .map(|(variant, time)| format!("{time} with {}", self.name(*variant))),
+        );
+        if !times.is_empty() {
+            let phase = format!("{} left; round {round}", self.left_in_words());
+            self.session.progress().phase(&phase, &times.join("; "));
+        }
+        Ok(())
+    }
+
+    async fn check(&mut self, variant: usize) -> Result<()> {
+        let tuning = &self.tuning;
+        let scenario = match tuning.target.rpo_s.is_some()
+            && tuning.durability != Some(Durability::Checkpointed)
+        {
+            true => Scenario::PowerLoss,
+            false => tuning.after,
+        };
+        self.note(&format!(
+            "checking the store's answers through a {scenario}, with {}",
+            self.name(variant)
+        ));
+        self.run(
+            Purpose::Check { variant },
+            variant,
+            scenario,
+            CHECK_S,
+            trials::seed(tuning.seed, 0),
+        )
+        .await
+    }
+
+    /// A run whose length and faults follow from the seed alone.
+    async fn run(
+        &mut self,
+        purpose: Purpose,
+        variant: usize,
+        scenario: Scenario,
+        load_s: f64,
+        seed: u64,
+    ) -> Result<()> {
+        let faults = match scenario.may_lose() || matches!(purpose, Purpose::Check { .. }) {
+            true => 1,
+            false => ((load_s / FAULT_S) as u32).clamp(1, MOST_FAULTS),
+        };
+        let apart = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
+        let pace = SweepSpec {
+            warmup: Span(Duration::from_secs(1)),
+            gap: Span(apart / 2),
+            shared: Some(false),
+            ..SweepSpec::default()
+        };
+        let planned = schedule::schedule(&pace, scenario, faults, apart / 3, seed);
+        let Checked {
+            mut spec, system, ..
+        } = self.checked(variant)?;
+        spec.quiet.0 = spec.quiet.0.min(QUIET);
+        if let Some(background) = &mut spec.background {
+            background.rate = self.design.writes_per_s as u64;
+        }
+        let guarantees = system.guarantees();
+        let cell = Cell {
+            scenario,
+            interval: guarantees.interval,
+            durability: guarantees.durability,
+            wanted: faults,
+            ..self.cell(variant)
+        };
+        let task = Task {
+            cell: cell.number,
+            number: 1,
+            faults,
+            seed,
+        };
+        let point = Point {
+            cell,
+            spec,
+            recoveries: faults,
+            per_run: faults,
+            common: None,
+        };
+        let made = self
+            .maker
+            .make(self.session, &PlannedRun::own(&point, task, planned))
+            .await?;
+        match made.and_then(|mut made| made.pop()) {
+            Some(repeat) => self.append(purpose, variant, point.cell, repeat),
+            None => Ok(()),
+        }
+    }
+
+    fn checked(&self, variant: usize) -> Result<Checked> {
+        let mut spec = self.engine.base.clone();
+        spec.prefill = Size(self.design.prefill_bytes);
+        for (key, value) in self.cell(variant).settings {
+            match key.as_str() {
+                STATE_SIZE => spec.prefill = value.parse().map_err(Failure::harness)?,
+                _ => drop(spec.settings.insert(key, Setting(value))),
+            }
+        }
+        prepare::check(spec, self.engine.binary.clone())
+    }
+
+    fn cell(&self, variant: usize) -> Cell {
+        Cell {
+            number: self.tuning.trials.len() as u32 + 1,
+            scenario: self.tuning.after,
+            settings: self
+                .design
+                .variants
+                .get(variant)
+                .cloned()
+                .unwrap_or_default(),
+            interval: None,
+            durability: self.tuning.durability,
+            wanted: 1,
+        }
+    }
+
+    fn record(&mut self, purpose: Purpose, variant: usize, repeat: Repeat) -> Result<()> {
+        // Nothing of it was judged.
+        let repeat = Repeat {
+            valid: checker::Validity::Unknown,
+            ..repeat
+        };
+        self.append(purpose, variant, self.cell(variant), repeat)
+    }
+
+    fn append(
+        &mut self,
+        purpose: Purpose,
+        variant: usize,
+        cell: Cell,
+        repeat: Repeat,
+    ) -> Result<()> {
+        let factor = self
+            .design
+            .factors
+            .iter()
+            .find(|factor| factor.name == self.tuning.setting);
+        let trial = Trial {
+            cell,
+            number: factor.and_then(|factor| factor.level_of(variant)?.number),
+            seconds: std::mem::replace(&mut self.since, Instant::now())
+                .elapsed()
+                .as_secs_f64(),
+            repeat,
+            purpose: Some(purpose),
+        };
+        self.engine.store.append(&trial)?;
+        self.tuning.trials.push(trial);
+        Ok(())
+    }
+
+    fn name(&self, variant: usize) -> String {
+        let changes = Vec::from_iter(
+            self.cell(variant)
+                .settings
+                .iter()
+                .map(|(key, value)| format!("{key}={value}")),
+        );
+        match changes.is_empty() {
+            true => "today's settings".into(),
+            false => changes.join(", "),
+        }
+    }
+
+    fn left(&self) -> Duration {
+        Duration::from_secs_f64(self.tuning.left_s().max(0.0))
+    }
+
+    fn left_in_words(&self) -> humantime::FormattedDuration {
+        humantime::format_duration(Duration::from_secs(self.left().as_secs()))
+    }
+
+    fn note(&self, what: &str) {
+        self.session
+            .progress()
+            .note(&format!("{} left; {what}", self.left_in_words()));
+    }
+}

@@ -1,0 +1,214 @@
+//! The five measures that a comparison leads with, and which side is better at them.
+
+use super::{Comparison, Entry, Group, Row, Side, Verdict};
+use crate::analysis::metrics::{Metric, value};
+use crate::analysis::statistics::family::Design;
+use crate::analysis::trials::{Effect, Finding};
+
+/// What the effect on recovery is called.
+pub const RECOVERY: &str = "recovery_ms";
+
+pub struct Headline {
+    metric: &'static str,
+    /// Of its effect.
+    on: &'static str,
+    pub title: &'static str,
+    /// What the better side does.
+    praise: &'static str,
+}
+
+/// Of two with one effect, the first that both sides have is taken.
+const ALL: [Headline; 6] = [
+    Headline {
+        metric: "rto.leader_kill_p50",
+        on: RECOVERY,
+        title: "Recovery from a killed leader",
+        praise: "recovers sooner from a killed leader",
+    },
+    Headline {
+        metric: "rto.first_success_p50",
+        on: RECOVERY,
+        title: "Recovery from a fault",
+        praise: "recovers sooner from faults",
+    },
+    Headline {
+        metric: "outage.total",
+        on: "outage_ms",
+        title: "Time without service in a run",
+        praise: "is out of service for less time",
+    },
+    Headline {
+        metric: "latency.p50",
+        on: "latency_p50_ms",
+        title: "Time of a typical request",
+        praise: "answers typical requests sooner",
+    },
+    Headline {
+        metric: "latency.p99",
+        on: "latency_p99_ms",
+        title: "Time of the slowest request in 100",
+        praise: "answers its slowest requests sooner",
+    },
+    Headline {
+        metric: "throughput.ok",
+        on: "throughput_per_s",
+        title: "Successful requests",
+        praise: "completes more requests",
+    },
+];
+
+/// Those that both sides of a group have.
+pub fn of(group: &Group) -> Vec<(&'static Headline, &Row)> {
+    let mut found = Vec::from_iter(ALL.iter().filter_map(|headline| {
+        let row = group
+            .rows
+            .iter()
+            .find(|row| row.metric == headline.metric)?;
+        (row.base.is_some() && row.new.is_some()).then_some((headline, row))
+    }));
+    found.dedup_by_key(|(headline, _)| headline.on);
+    found
+}
+
+impl Headline {
+    pub fn effect<'a>(&self, comparison: &'a Comparison) -> Option<&'a Effect> {
+        comparison
+            .effects
+            .iter()
+            .find(|effect| effect.on == self.on)
+    }
+}
+
+/// The one thing that a reader would tell the sides by, with its two values.
+fn varied(group: &Group) -> Option<[&str; 3]> {
+    let system = group.subject.iter().find(|one| one.name == "system");
+    let only = group
+        .subject
+        .first()
+        .filter(|one| group.subject.len() == 1 && one.name != "program");
+    let one = system.or(only).filter(|one| one.base != one.new)?;
+    Some([&one.name, &one.base, &one.new])
+}
+
+/// Short names of the base and of the new side.
+pub fn names(group: &Group) -> [String; 2] {
+    match varied(group) {
+        Some(["system", base, new]) => [base, new].map(str::to_owned),
+        Some([name, base, new]) => [base, new].map(|value| format!("{name}={value}")),
+        None => ["the base", "the new side"].map(str::to_owned),
+    }
+}
+
+/// The place of the better side among the [`names`].
+pub fn better(row: &Row) -> Option<usize> {
+    [Verdict::Regressed, Verdict::Improved]
+        .iter()
+        .position(|verdict| *verdict == row.verdict)
+}
+
+pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<Effect> {
+    let [group] = &comparison.groups[..] else {
+        return Vec::new();
+    };
+    if group.design != Design::Paired
+        || group.not_comparable.is_some()
+        || !comparison.left_out.is_empty()
+    {
+        return Vec::new();
+    }
+    let what = varied(group).unwrap_or(["variant", &comparison.base, &comparison.new]);
+    let effects = of(group).into_iter().filter_map(|(headline, row)| {
+        let metric = Metric::by_name(headline.metric)?;
+        let pair = |ours: &Entry| {
+            let theirs = new
+                .runs
+                .iter()
+                .find(|run| run.results.seed == ours.results.seed)?;
+            metric.of(&ours.results).zip(metric.of(&theirs.results))
+        };
+        let mut effect = Effect::of(
+            what,
+            headline.on,
+            &Vec::from_iter(base.runs.iter().filter_map(pair)),
+            0.0,
+        )?;
+        // The verdict allows for all measures of the comparison, and has the last word.
+        if effect.differs() && better(row).is_none() {
+            effect.finding = Finding::NotShown;
+        }
+        Some(effect)
+    });
+    effects.collect()
+}
+
+pub(super) fn sentence(comparison: &Comparison) -> String {
+    let group = match &comparison.groups[..] {
+        [group] if group.not_comparable.is_none() => group,
+        _ => return comparison.sentence(),
+    };
+    let (headlines, names) = (of(group), names(group));
+    let mut clauses = Vec::new();
+    for (runs, name) in [&group.base, &group.new]
+        .into_iter()
+        .zip(&names)
+        .filter(|(runs, _)| runs.invalid > 0)
+    {
+        clauses.push(format!(
+            "{name} failed a correctness check in {} of {} runs",
+            runs.invalid,
+            runs.paths.len()
+        ));
+    }
+    // The side that wins the first measure comes first.
+    let first = headlines
+        .iter()
+        .find_map(|(_, row)| better(row))
+        .unwrap_or_default();
+    for side in [first, 1 - first] {
+        let won = headlines
+            .iter()
+            .filter(|(_, row)| better(row) == Some(side));
+        let mut praises = Vec::from_iter(won.map(|(headline, row)| {
+            let amount = |amount| value(amount, row.unit());
+            match headline
+                .effect(comparison)
+                .filter(|effect| effect.on == RECOVERY && effect.differs())
+            {
+                Some(effect) => format!(
+                    "{} (by {}; {} in {} pairs of runs)",
+                    headline.praise,
+                    amount(effect.difference.abs()),
+                    effect.range(amount),
+                    effect.pairs
+                ),
+                None => headline.praise.to_owned(),
+            }
+        }));
+        let in_all = group
+            .rows
+            .iter()
+            .filter(|row| better(row) == Some(side))
+            .count();
+        if praises.is_empty() && in_all > 0 {
+            praises.push(format!(
+                "is better in {in_all} of the {} detailed measures",
+                group.rows.len()
+            ));
+        }
+        clauses.extend(praises.pop().map(|last| match praises.is_empty() {
+            true => format!("{} {last}", names[side]),
+            false => format!("{} {} and {last}", names[side], praises.join(", ")),
+        }));
+    }
+    match clauses.join("; ") {
+        said if said.is_empty() => format!(
+            "No difference was shown between {} and {} in {} and {} runs.",
+            names[0],
+            names[1],
+            group.base.paths.len(),
+            group.new.paths.len()
+        ),
+        said if said.starts_with("the ") => format!("{}.", text::shown::capital(&said)),
+        said => said + ".",
+    }
+}

@@ -1,0 +1,144 @@
+//! One variant of a tuning: its recoveries, its cost, and the targets that it misses.
+
+use super::model::SHARE;
+use crate::analysis::statistics::{mean, median, quantile, student, variance};
+use crate::analysis::trials::FEWEST;
+use crate::records::sweep::{Cost, Waited};
+use crate::records::tune::{Method, Purpose, Tuning};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Tested {
+    pub variant: usize,
+    /// `snapshot.count=5000`.
+    pub name: String,
+    pub recoveries: Vec<Waited>,
+    pub median_ms: f64,
+    /// What 95 of 100 recoveries end within: the one figure that is held against the target. And its standard error.
+    pub p95_ms: f64,
+    pub p95_error_ms: f64,
+    /// The part of it that is computed, for a log that can get longer than it was.
+    pub computed_ms: f64,
+    /// Entries since the last checkpoint, where that is known.
+    pub log: Option<u64>,
+    pub writes_per_s: Option<f64>,
+    pub p99_ms: Option<f64>,
+    pub memory_bytes: Option<f64>,
+    pub disk_bytes: Option<f64>,
+    pub written_bytes: Option<f64>,
+    pub misses: Vec<Miss>,
+    /// The mean recovery of each round in which all ended.
+    #[serde(skip)]
+    pub(super) rounds: BTreeMap<u32, f64>,
+}
+
+/// A target that is not shown to be kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Miss {
+    Rto,
+    /// The log can get so much longer than it was that nothing can be promised.
+    Unbounded,
+    Rpo,
+    Memory,
+    P99,
+    Disk,
+}
+
+impl Tested {
+    /// `None` before it has had a few recoveries.
+    pub(super) fn of(tuning: &Tuning, method: Method, of: usize) -> Option<Self> {
+        let (mut recoveries, mut rounds, mut costs, mut told) =
+            (Vec::new(), BTreeMap::new(), Vec::new(), None);
+        for trial in &tuning.trials {
+            match trial.purpose {
+                Some(Purpose::State { variant, log }) if variant == of => {
+                    costs.push(&trial.repeat.cost);
+                    told = log;
+                }
+                Some(Purpose::Recovery { variant, round }) if variant == of => {
+                    let waited = trial
+                        .repeat
+                        .recoveries
+                        .iter()
+                        .filter_map(|one| tuning.measure().of(one));
+                    let ended: Option<Vec<f64>> =
+                        waited.clone().map(|one| one.reading().exact()).collect();
+                    rounds.extend(ended.and_then(|all| mean(&all)).map(|ms| (round, ms)));
+                    recoveries.extend(waited);
+                    if method == Method::Runs && !trial.repeat.run.is_empty() {
+                        costs.push(&trial.repeat.cost);
+                    }
+                }
+                _ => {}
+            }
+        }
+        if recoveries.len() < FEWEST {
+            return None;
+        }
+        let times = Vec::from_iter(recoveries.iter().map(|one| one.reading().known()));
+        let (p95_ms, p95_error_ms) = p95(&times)?;
+        let cost = |of: fn(&Cost) -> Option<f64>| {
+            median(&Vec::from_iter(costs.iter().filter_map(|cost| of(cost))))
+        };
+        Some(Self {
+            variant: of,
+            name: String::new(),
+            median_ms: median(&times)?,
+            p95_ms,
+            p95_error_ms,
+            computed_ms: 0.0,
+            log: told,
+            writes_per_s: cost(|cost| Some(cost.entries_per_s).filter(|rate| *rate > 0.0)),
+            p99_ms: cost(|cost| cost.p99_ms),
+            memory_bytes: cost(|cost| Some(cost.resident_bytes? as f64)),
+            disk_bytes: cost(|cost| Some(cost.disk_bytes? as f64)),
+            written_bytes: cost(|cost| Some(cost.written_bytes? as f64)),
+            misses: Vec::new(),
+            recoveries,
+            rounds,
+        })
+    }
+
+    /// Whether so many recoveries were not seen to end that `p95_ms` is only a lower bound.
+    pub fn is_cut_off(&self) -> bool {
+        let ended = self
+            .recoveries
+            .iter()
+            .filter(|one| one.reading().is_exact());
+        (ended.count() as f64) < SHARE * self.recoveries.len() as f64
+    }
+
+    /// Holds it against the targets. What was not measured is not kept.
+    pub(super) fn judge(&mut self, tuning: &Tuning) {
+        let limits = tuning.limits;
+        let bytes = |limit: Option<u64>| limit.map(|bytes| bytes as f64);
+        let p95 = (!self.is_cut_off()).then_some(self.p95_ms);
+        for (miss, limit, found) in [
+            (Miss::Rto, tuning.target.rto_ms, p95),
+            (Miss::Memory, bytes(limits.memory_bytes), self.memory_bytes),
+            (Miss::P99, limits.p99_ms, self.p99_ms),
+            (Miss::Disk, bytes(limits.disk_bytes), self.disk_bytes),
+        ] {
+            if limit.is_some_and(|limit| found.is_none_or(|found| found > limit)) {
+                self.misses.push(miss);
+            }
+        }
+    }
+
+    /// Whether it misses something that more frequent checkpoints may mend.
+    pub fn is_too_rare(&self) -> bool {
+        self.misses.iter().any(|miss| *miss != Miss::P99)
+    }
+}
+
+/// The bound for one more recovery that the spread of these predicts, or their 95th percentile if that is more: a few dozen
+/// say little of their own tail. With its standard error.
+fn p95(times: &[f64]) -> Option<(f64, f64)> {
+    let (n, spread) = (times.len() as f64, variance(times)?.sqrt());
+    let t = student::quantile(SHARE, n - 1.0);
+    let predicted = mean(times)? + t * spread * (1.0 + 1.0 / n).sqrt();
+    let error = spread * ((1.0 + t * t / 2.0) / n).sqrt();
+    Some((predicted.max(quantile(times, SHARE)?), error))
+}

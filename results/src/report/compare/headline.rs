@@ -1,0 +1,110 @@
+//! The top of a comparison, for a reader who knows nothing of this tool: five measures in words, and the conditions.
+
+use crate::analysis::metrics::{reading, value};
+use crate::compare::headline::{self, Headline, better};
+use crate::compare::{Comparison, Group, Row, Verdict};
+use crate::report::document::{Block, Facts, Rows, Text, strong};
+
+pub(super) fn table(comparison: &Comparison, group: &Group) -> Block {
+    let names = headline::names(group);
+    let sides = |headline: &Headline, row: &Row| match headline.effect(comparison) {
+        Some(effect) => {
+            [0.0, effect.difference].map(|more| Some(value(effect.before + more, row.unit())))
+        }
+        None => {
+            [&row.base, &row.new].map(|side| Some(reading(side.as_ref()?.median(), row.unit())))
+        }
+    };
+    Rows::of(headline::of(group))
+        .stacked()
+        .text("measure", |(headline, _)| headline.title)
+        .text("result", |(headline, row)| {
+            result(comparison, headline, row, &names)
+        })
+        .number(&names[0], |(headline, row)| sides(headline, row)[0].clone())
+        .number(&names[1], |(headline, row)| sides(headline, row)[1].clone())
+        .into()
+}
+
+fn result(comparison: &Comparison, headline: &Headline, row: &Row, names: &[String; 2]) -> Text {
+    let amount = |amount| value(amount, row.unit());
+    let effect = headline.effect(comparison);
+    let without_zero = effect.filter(|effect| effect.low > 0.0 || effect.high < 0.0);
+    match (better(row), without_zero, effect) {
+        (Some(side), Some(effect), _) => {
+            strong(format!("{} is better", names[side]))
+                + format!(
+                    " by {} ({})",
+                    amount(effect.difference.abs()),
+                    effect.range(amount)
+                )
+        }
+        (Some(side), ..) => strong(format!("{} is better", names[side])),
+        _ if row.verdict != Verdict::WithinNoise => {
+            format!("{}: {}", row.verdict, row.reason).into()
+        }
+        (None, None, Some(effect)) if effect.at_most() == 0.0 => {
+            "the same in nearly every pair of runs".into()
+        }
+        (None, _, Some(effect)) => format!(
+            "no difference shown; it is at most {}",
+            amount(effect.at_most())
+        )
+        .into(),
+        (None, _, None) => "no difference shown".into(),
+    }
+}
+
+pub(super) fn conditions(comparison: &Comparison) -> Facts {
+    let said = |parts: &[(&str, &str, &str)]| {
+        let known = parts.iter().filter_map(|(before, name, after)| {
+            Some(format!(
+                "{before}{}{after}",
+                comparison.conditions.get(*name)?.replace('+', ", ")
+            ))
+        });
+        Some(Vec::from_iter(known).join("; ")).filter(|text| !text.is_empty())
+    };
+    Facts::default()
+        .with_any(
+            "cluster",
+            said(&[
+                ("", "nodes", " nodes"),
+                ("environment ", "host: environment", ""),
+            ]),
+        )
+        .with_any(
+            "machine",
+            said(&[("", "host: cores", " cores"), ("", "host: processor", "")]),
+        )
+        .with_any(
+            "load",
+            said(&[
+                ("", "rate", " requests a second"),
+                ("", "clients", " clients"),
+                ("", "time", " a run"),
+                ("workloads ", "workloads", ""),
+            ]),
+        )
+        .with_any("faults", said(&[("", "faults", "")]))
+        .with_any(
+            "recovery",
+            said(&[(
+                "from the fault to the first successful request, measured in steps of ",
+                "probe_every",
+                "",
+            )]),
+        )
+}
+
+/// All settings of both sides, where they are known.
+pub(super) fn settings(comparison: &Comparison) -> Option<Block> {
+    let mut known = Vec::from_iter(comparison.conditions.clone());
+    known.retain(|(name, _)| name.starts_with("settings of "));
+    (!known.is_empty()).then(|| {
+        Block::folded(
+            "What the servers ran with",
+            vec![Facts::default().with_all(&known).into()],
+        )
+    })
+}

@@ -1,0 +1,33 @@
+//! What a program of this machine uses, together with the processes that it has started.
+
+use crate::{Process, files};
+use std::fs;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Usage {
+    /// Bytes in memory, of the largest process: those that were forked share theirs.
+    pub resident: u64,
+    /// Bytes that went to a disk, where the kernel counts them.
+    pub written: Option<u64>,
+}
+
+impl Usage {
+    pub fn of(process: &Process) -> Self {
+        let all = super::family::members(process);
+        let others: u64 = all.iter().filter_map(written).sum();
+        Self {
+            resident: all
+                .iter()
+                .map(files::resident)
+                .fold(files::resident(process), u64::max),
+            written: written(process).map(|own| own + others),
+        }
+    }
+}
+
+fn written(process: &Process) -> Option<u64> {
+    let counts = fs::read_to_string(format!("/proc/{}/io", process.pid)).ok()?;
+    counts
+        .lines()
+        .find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok())
+}
