@@ -159,6 +159,15 @@ fn peer(text: &str) -> std::result::Result<(String, SocketAddr), String> {
     peer.ok_or_else(|| "expected NAME=ADDRESS:PORT".to_owned())
 }
 
+// Where they were found before.
+pub use crate::flags::{Deployment, Input, Output, override_with};
+
+#[deprecated(note = "it is called flags::CheckLimits")]
+pub type Limits = crate::flags::CheckLimits;
+
+#[deprecated(note = "it is called flags::RunsFolder")]
+pub type Store = crate::flags::RunsFolder;
+
 #[cfg(test)]
 mod tests {
     use super::*;

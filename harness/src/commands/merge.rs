@@ -4,7 +4,6 @@ use crate::campaigns::merge;
 use crate::campaigns::sweep::SweepEnd;
 use crate::exit::Result;
 use crate::flags::{Output, Pages, RunsFolder};
-use crate::run_store::Contents;
 use clap::Args;
 use results::sweep::Target;
 use std::path::PathBuf;
@@ -25,7 +24,7 @@ pub struct Merge {
 pub fn run(args: &Merge) -> Result<u8> {
     let (contents, folders) = merge::parts(&args.parts)?;
     match contents {
-        Contents::Night => {
+        merge::Kind::Suite => {
             let (night, summary, said) = merge::suite(&folders, &args.store.runs)?;
             super::tell(
                 &said,

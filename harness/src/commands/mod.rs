@@ -89,3 +89,6 @@ fn tell_run(judged: &Judged, output: Output, pages: &Pages) -> Result<()> {
         Some(&report),
     )
 }
+
+// Where it was found before.
+pub use crate::cli::run;

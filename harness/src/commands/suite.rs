@@ -1,6 +1,7 @@
 //! `shakedown suite`.
 
 use crate::campaigns::part::Part;
+use crate::campaigns::suite::runner::Done;
 use crate::campaigns::suite::runner::{self, Runner, rough};
 use crate::campaigns::suite::spec::Overrides;
 use crate::campaigns::suite::{self, Copies, Suite, github};
@@ -127,7 +128,10 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             copies,
             keep_data: args.keep_data,
         };
-        let (mut summary, history) = runner.run(session).await?;
+        let Done {
+            mut summary,
+            history,
+        } = runner.run(session).await?;
         session.progress().finish();
         let said = suite::conclude(&night, &mut summary, &history)?;
         if let Some(path) = &args.junit {

@@ -210,3 +210,6 @@ async fn data_bytes(prepared: &Prepared) -> Option<u64> {
     }
     most
 }
+
+// Where it was found before.
+pub use crate::spec::stored;

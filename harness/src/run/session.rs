@@ -43,18 +43,34 @@ pub fn within(
     quiet: bool,
     work: impl AsyncFnOnce(&Session) -> Result<u8>,
 ) -> Result<u8> {
-    let choice = choose(checked)?;
-    if choice.name == "netns"
-        && let Entered::Done(code) = netns::enter()?
-    {
-        return Ok(code);
-    }
+    let choice = match settle(checked)? {
+        Settled::Here(choice) => choice,
+        Settled::Done(code) => return Ok(code),
+    };
     runtime()?.block_on(async {
         let session = Session::begin(choice, quiet)?;
         let ended = work(&session).await;
         session.progress.finish();
         ended
     })
+}
+
+pub enum Settled {
+    /// Go on with this choice.
+    Here(Choice),
+    /// The program has run to its end inside new namespaces, with this exit code.
+    Done(u8),
+}
+
+/// The first step of [`within`].
+pub fn settle(checked: &Checked) -> Result<Settled> {
+    let choice = choose(checked)?;
+    if choice.name == "netns"
+        && let Entered::Done(code) = netns::enter()?
+    {
+        return Ok(Settled::Done(code));
+    }
+    Ok(Settled::Here(choice))
 }
 
 /// For whoever talks to servers or clients.
@@ -67,7 +83,7 @@ pub fn runtime() -> Result<Runtime> {
 
 impl Session {
     /// Inside a runtime.
-    fn begin(choice: Choice, quiet: bool) -> Result<Self> {
+    pub fn begin(choice: Choice, quiet: bool) -> Result<Self> {
         let interrupt = Interrupt::listen()?;
         let progress = Progress::new(quiet);
         if choice.name == "loopback" {

@@ -62,3 +62,6 @@ async fn resident(node: &dyn Node, process: Option<Process>) -> u64 {
         None => 0,
     }
 }
+
+#[deprecated(note = "it is called recent::Recent")]
+pub type Newest = super::recent::Recent;

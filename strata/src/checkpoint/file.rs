@@ -400,19 +400,28 @@ impl Reader {
 
     /// Reads and verifies one block.
     pub fn read(&self, block: Block<'_>) -> Result<Vec<Page>, CheckpointError> {
-        let corrupt = |what: &str| corrupt(&self.name, block.offset, what);
-        let mut bytes = vec![0; block.len as usize];
-        let read = self.file.read_at(block.offset, &mut bytes);
-        read.map_err(io_error(&self.name))?;
-        let mut head = bytes.as_slice();
-        if bytes.len() < 8 || head.get_u32_le() as usize != bytes.len() - 8 {
-            return Err(corrupt("the block has another length"));
-        }
-        if checksum(block.number, &bytes[8..]) != head.get_u32_le() {
-            return Err(corrupt("the block's checksum differs"));
-        }
-        decode_pages(Arc::new(bytes), 8).map_err(|what| corrupt(&what))
+        read_block(&*self.file, &self.name, block)
     }
+}
+
+/// Reads and verifies one block of a file that is open.
+pub fn read_block(
+    file: &dyn DiskFile,
+    name: &str,
+    block: Block<'_>,
+) -> Result<Vec<Page>, CheckpointError> {
+    let corrupt = |what: &str| corrupt(name, block.offset, what);
+    let mut bytes = vec![0; block.len as usize];
+    let read = file.read_at(block.offset, &mut bytes);
+    read.map_err(io_error(name))?;
+    let mut head = bytes.as_slice();
+    if bytes.len() < 8 || head.get_u32_le() as usize != bytes.len() - 8 {
+        return Err(corrupt("the block has another length"));
+    }
+    if checksum(block.number, &bytes[8..]) != head.get_u32_le() {
+        return Err(corrupt("the block's checksum differs"));
+    }
+    decode_pages(Arc::new(bytes), 8).map_err(|what| corrupt(&what))
 }
 
 /// The pages that stand in `bytes` from `from` on. They share the buffer.

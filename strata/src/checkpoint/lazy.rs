@@ -74,13 +74,19 @@ struct Source {
     last: LastRead,
 }
 
+/// A state that can be used, and what loads the rest of it.
+pub struct Later {
+    pub machine: Machine,
+    pub rest: Rest,
+}
+
 /// The state at the end of a chain (oldest first), of which so many bytes may be in memory; `None`: it is to be loaded whole.
 pub fn open(
     disk: &dyn Disk,
     lineage: Lineage,
     chain: &[FileRef],
     memory: Option<u64>,
-) -> Result<Option<(Machine, Rest)>, CheckpointError> {
+) -> Result<Option<Later>, CheckpointError> {
     let Some((pages, rest)) = prepare(disk, lineage, chain, memory)? else {
         return Ok(None);
     };
@@ -93,7 +99,7 @@ pub fn open(
         file: tip.name.clone(),
         source,
     })?;
-    Ok(Some((machine, rest)))
+    Ok(Some(Later { machine, rest }))
 }
 
 /// The state at the end of a chain with nothing where it can't be read.

@@ -258,7 +258,7 @@ impl Checkpoints {
         let began = Instant::now();
         let (disk, lineage) = (self.disk.as_ref(), manifest.lineage);
         match lazy::open(disk, lineage, &manifest.chain(), memory)? {
-            Some((machine, rest)) => Ok(Loaded {
+            Some(lazy::Later { machine, rest }) => Ok(Loaded {
                 machine,
                 full: began.elapsed(),
                 bytes_read: rest.bytes_read(),

@@ -11,14 +11,25 @@ use crate::run_store::{self, Contents};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// What is merged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Suite,
+    Sweep,
+}
+
 /// The folder of the newest night or sweep in or below each of these, all of one kind.
-pub fn parts(named: &[PathBuf]) -> Result<(Contents, Vec<PathBuf>)> {
-    let mut found: Option<(Contents, Vec<PathBuf>)> = None;
+pub fn parts(named: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
+    let mut found: Option<(Kind, Vec<PathBuf>)> = None;
     for folder in named {
         let below = run_store::folders(folder).collect::<Result<Vec<_>>>()?;
         let parts = below
             .into_iter()
-            .filter(|(_, contents)| matches!(contents, Contents::Night | Contents::Sweep));
+            .filter_map(|(path, contents)| match contents {
+                Contents::Night => Some((path, Kind::Suite)),
+                Contents::Sweep => Some((path, Kind::Sweep)),
+                _ => None,
+            });
         let newest = parts.max_by(|a, b| a.0.file_name().cmp(&b.0.file_name()));
         let Some((newest, contents)) = newest else {
             return Err("there is neither a night of a suite nor a sweep in it").usage_at(folder);

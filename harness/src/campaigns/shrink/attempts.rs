@@ -112,6 +112,9 @@ fn key(spec: &Spec) -> Result<String> {
     Ok(serde_json::to_string(spec)?)
 }
 
+#[deprecated(note = "it is called AttemptEnd")]
+pub type Ended = AttemptEnd;
+
 #[cfg(test)]
 mod tests {
     use super::*;

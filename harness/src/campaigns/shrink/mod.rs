@@ -12,3 +12,9 @@ pub mod search;
 pub use attempts::{Attempt, AttemptEnd, Attempts};
 pub use reduce::{Unanswered, reduce};
 pub use search::{Search, SearchLimits, Shrunk, Why};
+
+#[deprecated(note = "it is called AttemptEnd")]
+pub type Ended = AttemptEnd;
+
+#[deprecated(note = "it is called SearchLimits")]
+pub type Limits = SearchLimits;

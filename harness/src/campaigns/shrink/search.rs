@@ -181,3 +181,6 @@ pub fn in_words(spec: &Spec) -> String {
         spec.workloads.join("+")
     )
 }
+
+#[deprecated(note = "it is called SearchLimits")]
+pub type Limits = SearchLimits;

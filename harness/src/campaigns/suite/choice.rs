@@ -177,6 +177,9 @@ pub fn takes(test: &Test, history: &[Run]) -> Duration {
     nominal.max(longest.unwrap_or_default())
 }
 
+#[deprecated(note = "it is called NextRun")]
+pub type Next = NextRun;
+
 #[cfg(test)]
 mod tests {
     use super::super::spec::Overrides;

@@ -302,7 +302,7 @@ impl File<'_> {
 }
 
 /// Lays fields over others. Settings are joined, everything else is replaced.
-fn merge(under: &mut Mapping, over: &Mapping) {
+pub fn merge(under: &mut Mapping, over: &Mapping) {
     for (key, value) in over {
         match (under.get_mut(key), value) {
             (Some(Value::Mapping(old)), Value::Mapping(new)) if key == "settings" => {
@@ -316,7 +316,7 @@ fn merge(under: &mut Mapping, over: &Mapping) {
 }
 
 /// What a value adds to the name of its test.
-fn word(name: &str, value: &Value) -> String {
+pub(super) fn word(name: &str, value: &Value) -> String {
     let last = match name {
         // Their values say by themselves what they are.
         "nemesis" | "workloads" | "system" | "env" => return plain(value),

@@ -9,6 +9,7 @@ pub mod choice;
 mod file;
 pub mod github;
 mod health;
+pub mod matrix;
 mod publish;
 pub mod runner;
 mod shrinking;

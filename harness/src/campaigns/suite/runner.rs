@@ -69,9 +69,16 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Re
     })
 }
 
+/// What a night came to.
+pub struct Done {
+    pub summary: Summary,
+    /// The runs of all nights.
+    pub history: Vec<Run>,
+}
+
 impl Runner<'_> {
     /// Goes on from what the night's folder holds. How it ended, and the runs of all nights.
-    pub async fn run(mut self, session: &Session) -> Result<(Summary, Vec<Run>)> {
+    pub async fn run(mut self, session: &Session) -> Result<Done> {
         let begun = Instant::now();
         let mut made = self.night.lines()?;
         let earlier = made.len();
@@ -144,7 +151,10 @@ impl Runner<'_> {
             self.remarks.push("The night was interrupted.".to_owned());
         }
         let summary = Summary::of(self.plan, made, cut, self.remarks);
-        Ok((summary, self.history.runs))
+        Ok(Done {
+            summary,
+            history: self.history.runs,
+        })
     }
 
     /// What a kill left in this night or in the one before.

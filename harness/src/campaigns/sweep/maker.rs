@@ -1,5 +1,8 @@
 //! One run of a cell after the other, and what is kept of each: for all that learn from many runs.
 
+use super::grid::Point;
+use super::queue::Task;
+use super::schedule::Schedule;
 use super::shared::PlannedRun;
 use crate::campaigns::{Unmade, same_program};
 use crate::exit::{Failure, Result};
@@ -9,7 +12,7 @@ use crate::run::session::Session;
 use crate::spec::Spec;
 use checker::Validity;
 use results::Program;
-use results::sweep::Repeat;
+use results::sweep::{Cell, Repeat};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -26,6 +29,17 @@ pub struct Maker {
     made: u32,
     besides: Duration,
     unmade: Unmade,
+}
+
+/// What a run of one cell is for.
+pub struct Wanted<'a> {
+    pub cell: &'a Cell,
+    /// Counts from 1 in its cell.
+    pub number: u32,
+    pub faults: u32,
+    pub seed: u64,
+    /// How long its load takes, as a rule.
+    pub expected: Duration,
 }
 
 /// How a run came out.
@@ -61,12 +75,12 @@ impl Maker {
 
     /// Makes a run and keeps what it tells of each cell, in their order; `None` if it was interrupted. A run that could not be
     /// made is kept as one that brought nothing; several in a row are an error.
-    pub async fn make(
+    pub async fn make_shared(
         &mut self,
         session: &Session,
         planned: &PlannedRun<'_>,
+        seed: u64,
     ) -> Result<Option<Vec<Repeat>>> {
-        let seed = planned.pieces[0].task.seed;
         let nothing = |reason: &str| Repeat {
             seed,
             valid: Validity::Unknown,
@@ -115,6 +129,44 @@ impl Maker {
             remove_data(judged.folder.path())?;
         }
         Ok(Some(repeats))
+    }
+
+    /// The same of a run that is one cell's alone, with the faults of its spec.
+    pub async fn make(
+        &mut self,
+        session: &Session,
+        spec: Spec,
+        wanted: Wanted<'_>,
+    ) -> Result<Option<Repeat>> {
+        let Wanted {
+            cell,
+            number,
+            faults,
+            seed,
+            expected,
+        } = wanted;
+        let planned = Schedule {
+            faults: spec.schedule.clone(),
+            expected,
+            time: spec.time,
+        };
+        let task = Task {
+            cell: cell.number,
+            number,
+            faults,
+            seed,
+        };
+        let point = Point {
+            cell: cell.clone(),
+            spec,
+            recoveries: faults,
+            per_run: faults,
+            common: None,
+        };
+        let made = self
+            .make_shared(session, &PlannedRun::own(&point, task, planned), seed)
+            .await?;
+        Ok(made.and_then(|mut made| made.pop()))
     }
 
     /// `load`: how long it is expected to take.

@@ -159,7 +159,11 @@ impl SweepEngine<'_> {
         let end = Instant::now() + maker.total(next.expected);
         match session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
             true => Ok(None),
-            false => maker.make(session, next).await,
+            false => {
+                maker
+                    .make_shared(session, next, next.pieces[0].task.seed)
+                    .await
+            }
         }
     }
 
@@ -284,3 +288,12 @@ pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
     let time: Duration = all.map(|load| maker.total(*load)).sum();
     (runs.len(), Duration::from_secs(time.as_secs()))
 }
+
+#[deprecated(note = "it is called SweepEnd")]
+pub type Ended = SweepEnd;
+
+#[deprecated(note = "it is called SweepEngine")]
+pub type Engine<'a> = SweepEngine<'a>;
+
+// Where it was found before.
+pub use super::vary as axes;

@@ -148,7 +148,7 @@ impl Piece<'_> {
     }
 
     /// Its part of the run; `None` if the servers did not get its settings.
-    fn stretch(&self, results: &Results) -> Option<Stretch> {
+    pub fn stretch(&self, results: &Results) -> Option<Stretch> {
         let nanos = |ms: f64| (ms * 1e6) as u64;
         let healed = |number: u32| {
             let fault = results.faults.iter().find(|fault| fault.id == number);
@@ -171,7 +171,7 @@ impl Piece<'_> {
 
     /// The part of a stretch in which a loss of power could take something: what was acknowledged after it is for the next
     /// one to take. `None` if the cell has none, or it did not take effect.
-    fn at_stake(&self, stretch: &Stretch, results: &Results) -> Option<Stretch> {
+    pub fn at_stake(&self, stretch: &Stretch, results: &Results) -> Option<Stretch> {
         let mut faults = results.faults.iter();
         let hit = faults.find(|fault| fault.id == self.last)?.effective_ms?;
         (self.point.cell.scenario == Scenario::PowerLoss).then_some(Stretch {
@@ -362,3 +362,6 @@ impl<R: RngExt> Layout<'_, R> {
 
 #[cfg(test)]
 mod tests;
+
+#[deprecated(note = "it is called PlannedRun")]
+pub type SharedRun<'a> = PlannedRun<'a>;

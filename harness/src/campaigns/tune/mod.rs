@@ -75,7 +75,7 @@ impl TuneEngine<'_> {
                 seed: seed(&tuning, number),
             };
             let planned = PlannedRun::own(&point, task, planned);
-            let made = maker.make(session, &planned).await?;
+            let made = maker.make_shared(session, &planned, task.seed).await?;
             let Some(repeat) = made.and_then(|mut made| made.pop()) else {
                 return Ok(());
             };

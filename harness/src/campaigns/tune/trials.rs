@@ -4,11 +4,8 @@ use super::TuneEngine;
 use super::design::{self, Candidates, Speed};
 use super::restarts::Restarts;
 use super::steps::{self, CHECK_S, TuningStep};
-use crate::campaigns::sweep::grid::Point;
-use crate::campaigns::sweep::maker::Maker;
-use crate::campaigns::sweep::queue::Task;
+use crate::campaigns::sweep::maker::{Maker, Wanted};
 use crate::campaigns::sweep::schedule::{self, QUIET};
-use crate::campaigns::sweep::shared::PlannedRun;
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
@@ -307,25 +304,16 @@ impl Trials<'_> {
             wanted: faults,
             ..self.cell(variant)
         };
-        let task = Task {
-            cell: cell.number,
+        (spec.schedule, spec.time) = (planned.faults, planned.time);
+        let wanted = Wanted {
+            cell: &cell,
             number: 1,
             faults,
             seed,
+            expected: planned.expected,
         };
-        let point = Point {
-            cell,
-            spec,
-            recoveries: faults,
-            per_run: faults,
-            common: None,
-        };
-        let made = self
-            .maker
-            .make(self.session, &PlannedRun::own(&point, task, planned))
-            .await?;
-        match made.and_then(|mut made| made.pop()) {
-            Some(repeat) => self.append(purpose, variant, point.cell, repeat),
+        match self.maker.make(self.session, spec, wanted).await? {
+            Some(repeat) => self.append(purpose, variant, cell, repeat),
             None => Ok(()),
         }
     }

@@ -157,6 +157,9 @@ impl Corpus {
     }
 }
 
+pub const PLAN: &str = "suite.json";
+pub const RUNS: &str = <Plan as Header>::LINES;
+
 impl Header for Plan {
     const NAME: &'static str = "suite";
     const LINES: &'static str = "suite.jsonl";
@@ -164,6 +167,26 @@ impl Header for Plan {
 }
 
 impl Night {
+    #[deprecated(note = "it is called settle")]
+    pub fn write_plan(&self, plan: &Plan) -> Result<()> {
+        self.settle(plan)
+    }
+
+    #[deprecated(note = "it is called header")]
+    pub fn read_plan(&self) -> Result<Plan> {
+        self.header()
+    }
+
+    #[deprecated(note = "use append")]
+    pub fn append_runs(&self) -> Result<Lines<Run>> {
+        Lines::open(self.path().join(RUNS))
+    }
+
+    #[deprecated(note = "it is called lines")]
+    pub fn read_runs(&self) -> Result<Vec<Run>> {
+        self.lines()
+    }
+
     /// Its folder's name.
     pub fn name(&self) -> String {
         let name = self.path().file_name().unwrap_or_default();
