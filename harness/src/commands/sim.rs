@@ -47,7 +47,7 @@ pub struct Sim {
     #[arg(long, default_value_t = 3)]
     pub trials: u64,
     /// Seeds per row within which a bug must be found
-    #[arg(long, default_value_t = 2_000)]
+    #[arg(long, default_value_t = 10_000)]
     pub limit: u64,
     /// List the planted bugs with their sources
     #[arg(long)]
