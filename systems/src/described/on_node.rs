@@ -102,13 +102,13 @@ impl OnNode {
         })
     }
 
-    pub(super) fn words(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
+    fn words(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
         words.iter().map(|word| self.fill(word, field)).collect()
     }
 
     /// A command in which files beside the description have their whole path. A file of that name in the node's folder comes
     /// first, and a file that is named again is meant to be made there: `[cp, a.conf, a.conf]`.
-    fn command(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
+    pub(super) fn command(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
         let mut command: Vec<String> = Vec::new();
         for word in self.words(words, field)? {
             let is_installed = command.is_empty() && !word.contains('/');

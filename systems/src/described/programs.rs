@@ -36,6 +36,7 @@ fn words(description: &Description, settings: &BTreeMap<String, String>) -> Vec<
         .into_iter()
         .chain(&server.prepare)
         .chain(server.helpers.values())
+        .chain(description.upkeep.values().map(|task| &task.command))
         .chain(client);
     let words = commands.flat_map(|command| command.iter().enumerate());
     words

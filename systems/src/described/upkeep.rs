@@ -93,7 +93,7 @@ impl Upkeep {
         }
         match self.command.is_empty() {
             true => Ok(()),
-            false => node.run(&node.words(&self.command, "upkeep")?).await,
+            false => node.run(&node.command(&self.command, "upkeep")?).await,
         }
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use systems::{IntervalSetting, System, Unit};
 
 /// Of the time, so much goes into writing states; two of them are kept for intervals between those of the screening.
-const WRITING: f64 = 0.45;
+const WRITING: f64 = 0.5;
 const LATER_STATES: usize = 2;
 /// What killing a cluster and copying its folders take, in seconds.
 const KEEPING_S: f64 = 2.0;

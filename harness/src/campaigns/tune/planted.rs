@@ -41,7 +41,7 @@ fn play(mut tuning: Tuning) -> (Tuning, Controlled) {
         others: Vec::new(),
     };
     let speed = Speed {
-        deploy_s: 2.0,
+        deploy_s: 3.0,
         most_per_s: 4_000.0,
     };
     let design = design::lay_out(&tuning, tuning.design.as_ref().unwrap(), &candidates, speed);

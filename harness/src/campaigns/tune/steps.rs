@@ -169,7 +169,7 @@ impl Planner<'_> {
                 && (one.recoveries.len() < wanted || is_near && deciding.contains(&at));
         }
         // The rows of the table are held against each other, so they are measured in the same rounds.
-        if is_open {
+        if is_open || levels.iter().any(|(_, one)| open.contains(&one.variant)) {
             let ending = levels.iter().filter(|(_, one)| !one.is_cut_off());
             open.extend(ending.map(|(_, one)| one.variant).chain([TODAY]));
         }

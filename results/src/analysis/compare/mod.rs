@@ -3,7 +3,7 @@
 //! [`compare`] puts the runs of both sides into groups that belong together ([`grouping`]), says what differs
 //! between their circumstances ([`circumstances`]), or whether only their [`environments`] do, and judges each measure
 //! ([`row`]). [`aligned`] lays the recoveries over each other. A [`Comparison`] is what is shown, by
-//! [`report::compare`](crate::report::compare).
+//! `report::compare`.
 
 pub mod aligned;
 pub mod circumstances;

@@ -111,6 +111,7 @@ impl MadeUp {
             valid: Validity::Valid,
             recoveries,
             cost: Cost {
+                written_bytes: None,
                 entries_per_s: noisy(WRITES * (1.0 - share.min(0.6))),
                 entries: 100_000,
                 p50_ms: Some(noisy(4.0)),

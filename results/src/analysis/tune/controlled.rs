@@ -144,10 +144,6 @@ impl Controlled {
     /// setting: what the rest of the log would take is added.
     fn allow_for_logs(&mut self, tuning: &Tuning, design: &Design, factor: &Factor) {
         let line = self.line(design, factor);
-        let grows = self.matters
-            && self
-                .effect(factor)
-                .is_some_and(|effect| effect.difference > 0.0);
         self.ms_per_entry = line.map(|(_, slope)| slope);
         for one in &mut self.tested {
             let Some(level) = factor.level_of(one.variant) else {
@@ -171,7 +167,7 @@ impl Controlled {
                     };
                     one.p95_ms += one.computed_ms;
                 }
-                None if grows && NEARLY_FULL * interval > design.writes as f64 => {
+                None if self.matters && NEARLY_FULL * interval > design.writes as f64 => {
                     one.misses.push(Miss::Unbounded)
                 }
                 _ => {}
