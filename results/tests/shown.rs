@@ -244,7 +244,9 @@ fn junit_has_a_case_for_each_check_and_gate_and_tells_violation_from_doubt() {
         "{xml}"
     );
     assert_eq!(xml.matches("<testcase").count(), cases);
-    assert!(xml.contains("<failure message=\"key 4: read &quot;a&quot; &lt; b&#10;after c\"/>"));
+    let first = "key 4: read &quot;a&quot; &lt; b";
+    let failure = format!("<failure message=\"{first}&#10;after c\">{first}\nafter c</failure>");
+    assert!(xml.contains(&failure), "{xml}");
     assert!(xml.contains("name=\"seed\" value=\"7\""));
 }
 
