@@ -45,7 +45,7 @@ fn a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
     let place = Workplace::new();
     let told = place.dir.path().join("upkeep.txt");
     let set = format!("told={}", told.display());
-    let flags = "tune --nodes 1 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
+    let flags = "tune --env loopback --nodes 1 --rpo 0 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
     let args = Vec::from_iter(flags.split(' ').chain(["--system", PLANTED, "--set", &set]));
     let folder = killed_at(
         &place,
@@ -72,6 +72,7 @@ fn a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
     );
     let check = results["trials"].as_array().unwrap().last().unwrap();
     assert_eq!(check["purpose"]["is"], "check");
+    assert!(stderr.contains("no loss of power is tried"), "{stderr}");
     assert!(!std::path::Path::new(&folder).join("states").exists());
     // Once for each of two states and for the run, and more often during their loads.
     assert!(

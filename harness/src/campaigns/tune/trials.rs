@@ -246,26 +246,29 @@ impl Trials<'_> {
         Ok(())
     }
 
+    /// With an RPO its fault is a loss of power, where one can be had.
     async fn check(&mut self, variant: usize) -> Result<()> {
-        let tuning = &self.tuning;
-        let scenario = match tuning.target.rpo_s.is_some()
-            && tuning.durability != Some(Durability::Checkpointed)
-        {
-            true => Scenario::PowerLoss,
-            false => tuning.after,
-        };
         self.note(&format!(
-            "checking the store's answers through a {scenario}, with {}",
+            "checking the store's answers with {}",
             self.name(variant)
         ));
-        self.run(
+        let (purpose, seed) = (
             Purpose::Check { variant },
-            variant,
-            scenario,
-            CHECK_S,
-            trials::seed(tuning.seed, 0),
-        )
-        .await
+            trials::seed(self.tuning.seed, 0),
+        );
+        if self.tuning.target.rpo_s.is_some()
+            && self.tuning.durability != Some(Durability::Checkpointed)
+        {
+            match self
+                .run(purpose, variant, Scenario::PowerLoss, CHECK_S, seed)
+                .await
+            {
+                Err(Failure::Usage(why)) => self.note(&format!("no loss of power is tried: {why}")),
+                made => return made,
+            }
+        }
+        self.run(purpose, variant, self.tuning.after, CHECK_S, seed)
+            .await
     }
 
     /// A run whose length and faults follow from the seed alone.
