@@ -52,10 +52,27 @@ impl<T: Copy + Default> Rows<T> {
 
     /// No rows yet: they are filled one after the other.
     pub fn new() -> Self {
+        Self::with_capacity(0, 0)
+    }
+
+    pub fn with_capacity(rows: usize, things: usize) -> Self {
+        let mut starts = Vec::with_capacity(rows + 1);
+        starts.push(0);
         Self {
-            starts: vec![0],
-            all: Vec::new(),
+            starts,
+            all: Vec::with_capacity(things),
         }
+    }
+
+    /// Rows and things for which it has room.
+    pub fn capacity(&self) -> usize {
+        self.starts.capacity() + self.all.capacity()
+    }
+
+    #[inline]
+    pub fn push_row(&mut self, things: &[T]) {
+        self.all.extend_from_slice(things);
+        self.end_row();
     }
 
     pub fn push(&mut self, thing: T) {

@@ -1,10 +1,11 @@
 //! What makes a sequence of events a history: a process has at most one open operation, and a
 //! completion answers the invocation that its process has open.
 //!
-//! [`Structure`] watches events one by one (the reader uses it, so that an error names the line);
+//! [`Structure`] watches events one by one;
 //! [`History::operations`] pairs invocations with completions for the checkers.
 
 use super::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
+use std::borrow::Borrow;
 use std::collections::HashMap;
 
 /// How the events of a process contradict one another.
@@ -37,7 +38,7 @@ pub enum StructureError {
 /// The open operation of each process while events pass by.
 #[derive(Debug, Default)]
 pub struct Structure {
-    open: ByProcess<Open>,
+    open: ByProcess<Open<Op>>,
 }
 
 /// Something for each process. Almost all processes have small numbers, and are found by them.
@@ -50,9 +51,10 @@ pub(crate) struct ByProcess<T> {
 /// Processes from this number on are large.
 const LARGE: u64 = 1 << 14;
 
+/// `O`: an [`Op`], or a reference to it where the events stay.
 #[derive(Debug)]
-struct Open {
-    op: Op,
+struct Open<O> {
+    op: O,
     index: u64,
     /// Where the invocation stands among those seen; lets [`History::operations`] find it again.
     position: usize,
@@ -86,53 +88,66 @@ impl Structure {
         position: usize,
         event: &Event,
     ) -> Result<Option<usize>, StructureError> {
+        self.open.accept(position, event, Op::clone)
+    }
+}
+
+impl<O: Borrow<Op>> ByProcess<Open<O>> {
+    #[inline]
+    fn accept<'e>(
+        &mut self,
+        position: usize,
+        event: &'e Event,
+        keep: impl Fn(&'e Op) -> O,
+    ) -> Result<Option<usize>, StructureError> {
         let process = event.process.0;
-        let f = event.op.name();
-        if event.phase == Phase::Invoke {
-            if let Some(open) = self.open.get(event.process) {
+        if matches!(event.phase, Phase::Invoke) {
+            if let Some(open) = self.get(event.process) {
                 return Err(StructureError::StillOpen {
                     process,
-                    f,
-                    open: open.op.name(),
+                    f: event.op.name(),
+                    open: open.op.borrow().name(),
                     index: open.index,
                 });
             }
             let open = Open {
-                op: event.op.clone(),
+                op: keep(&event.op),
                 index: event.index,
                 position,
                 crashed: false,
             };
-            self.open.insert(event.process, open);
+            self.insert(event.process, open);
             return Ok(None);
         }
-        let Some(open) = self
-            .open
-            .get_mut(event.process)
-            .filter(|open| !open.crashed)
-        else {
-            return Err(StructureError::NotInvoked { process, f });
+        let Some(open) = self.get_mut(event.process).filter(|open| !open.crashed) else {
+            return Err(StructureError::NotInvoked {
+                process,
+                f: event.op.name(),
+            });
         };
-        if open.op != event.op {
+        if *open.op.borrow() != event.op {
             return Err(StructureError::Different {
                 process,
-                f,
+                f: event.op.name(),
                 key: on_key(event.op.key()),
-                open: open.op.name(),
-                open_key: on_key(open.op.key()),
+                open: open.op.borrow().name(),
+                open_key: on_key(open.op.borrow().key()),
                 index: open.index,
             });
         }
         if let Phase::Ok(ret) = &event.phase
             && !event.op.returns(ret)
         {
-            return Err(StructureError::WrongResult { process, f });
+            return Err(StructureError::WrongResult {
+                process,
+                f: event.op.name(),
+            });
         }
         let position = open.position;
         if matches!(event.phase, Phase::Info(_)) {
             open.crashed = true;
         } else {
-            self.open.remove(event.process);
+            self.remove(event.process);
         }
         Ok(Some(position))
     }
@@ -162,6 +177,7 @@ impl<T> ByProcess<T> {
         }
     }
 
+    #[inline]
     pub fn insert(&mut self, process: ProcessId, what: T) {
         if process.0 >= LARGE {
             self.large.insert(process, what);
@@ -169,7 +185,8 @@ impl<T> ByProcess<T> {
         }
         let at = process.0 as usize;
         if at >= self.small.len() {
-            self.small.resize_with(at + 1, || None);
+            self.small
+                .resize_with((at + 1).next_multiple_of(32), || None);
         }
         self.small[at] = Some(what);
     }
@@ -190,10 +207,10 @@ pub(crate) fn on_key(key: Option<&Key>) -> String {
 impl History {
     /// The operations in the order of their invocations.
     pub fn operations(&self) -> Result<Vec<Operation<'_>>, StructureError> {
-        let mut structure = Structure::default();
+        let mut open = ByProcess::default();
         let mut operations: Vec<Operation<'_>> = Vec::with_capacity(self.events.len() / 2 + 1);
         for (at, event) in self.events.iter().enumerate() {
-            match structure.accept(operations.len(), event)? {
+            match open.accept(operations.len(), event, |op| op)? {
                 None => operations.push(Operation {
                     invocation: event,
                     completion: None,
@@ -227,6 +244,11 @@ impl<'a> Operation<'a> {
         self.ret().is_some()
     }
 
+    /// The position of its completion, if it certainly happened.
+    pub fn succeeded_at(&self) -> Option<usize> {
+        self.completed_at.filter(|_| self.is_ok())
+    }
+
     /// Why it certainly did not happen.
     pub fn failure(&self) -> Option<&'a Reason> {
         match self.completion.map(|event| &event.phase) {
@@ -246,6 +268,7 @@ impl<'a> Operation<'a> {
 
 impl Op {
     /// Whether `ret` is the kind of result that this operation can have.
+    #[inline]
     pub fn returns(&self, ret: &Ret) -> bool {
         match (self, ret) {
             (Op::Acquire { .. } | Op::Call { .. }, Ret::Done | Ret::Value(_)) => true,

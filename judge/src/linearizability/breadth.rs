@@ -191,12 +191,7 @@ impl<S: Slots> Layer<S> {
 
 pub fn search<S: Slots>(moves: &mut Moves<'_>, limits: Limits, held: usize) -> SearchResult {
     let end = moves.schedule.len();
-    let root = Configuration {
-        rank: 0,
-        state: moves.initial(),
-        done: S::empty(),
-        used: S::empty(),
-    };
+    let root = Configuration::<S>::first(moves.initial());
     let mut watch = Watch::new(limits, held);
     let mut breadth = Breadth::<S>::new(moves, [root], true, usize::MAX, &mut watch);
     let outcome = breadth.advance(end);

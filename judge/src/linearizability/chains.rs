@@ -21,28 +21,37 @@
 
 use super::entries::{Entry, Values};
 use super::look_ahead::Proof;
+use crate::graph::Rows;
 
 /// The answer for entries that all have deadlines and values with one installer each (the initial
 /// value: none).
 pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
-    let uses = Uses::of(entries, values);
+    let effects = (0..)
+        .zip(entries)
+        .map(|(at, entry)| (at, values.effects[entry.class as usize]));
+    // Who reads each value, in the order of the calls, and who replaces it by cas.
+    let observers = |installs: bool| {
+        let some = effects
+            .clone()
+            .filter(move |(_, effect)| effect.installs.is_some() == installs);
+        Rows::of(
+            values.count as usize,
+            some.filter_map(|(at, effect)| Some((effect.observes?, at))),
+        )
+    };
+    let (reads, cas_from) = (observers(false), observers(true));
     let mut order: Vec<u32> = Vec::with_capacity(entries.len());
     let mut chains: Vec<Chain> = Vec::new();
     // The initial value heads a chain that begins before everything.
-    let heads = (0..).zip(entries).filter_map(|(at, entry)| {
-        let effect = values.effects[entry.class as usize];
-        effect.is_blind().then_some((at, effect.installs?))
-    });
-    let heads: Vec<(Option<u32>, u32)> = std::iter::once((None, values.initial))
-        .chain(heads.map(|(at, value)| (Some(at), value)))
-        .collect();
-    for (installer, value) in heads {
+    let heads = effects.filter(|(_, effect)| effect.is_blind());
+    let heads = heads.filter_map(|(at, effect)| Some((Some(at), effect.installs?)));
+    for (installer, value) in std::iter::once((None, values.initial)).chain(heads) {
         let start = order.len();
         order.extend(installer);
         let mut held = value;
         loop {
-            order.extend_from_slice(uses.reads_of(held));
-            let Some(cas) = uses.cas_from[held as usize] else {
+            order.extend_from_slice(reads.row(held));
+            let Some(&cas) = cas_from.row(held).last() else {
                 break;
             };
             order.push(cas);
@@ -90,57 +99,6 @@ struct Chain {
     begins: u32,
     start: usize,
     end: usize,
-}
-
-/// Who reads each value, and who replaces it by cas.
-struct Uses {
-    /// Reads by value, then by call; those of value v are `reads[starts[v]..starts[v + 1]]`.
-    reads: Vec<u32>,
-    starts: Vec<u32>,
-    cas_from: Vec<Option<u32>>,
-}
-
-impl Uses {
-    fn of(entries: &[Entry<'_>], values: &Values) -> Self {
-        let count = values.count as usize;
-        let mut starts = vec![0u32; count + 1];
-        let mut cas_from = vec![None; count];
-        let observed = |entry: &Entry<'_>| {
-            let effect = values.effects[entry.class as usize];
-            effect
-                .observes
-                .map(|value| (value as usize, effect.installs.is_none()))
-        };
-        for (at, entry) in (0..).zip(entries) {
-            match observed(entry) {
-                Some((value, true)) => starts[value + 1] += 1,
-                Some((value, false)) => cas_from[value] = Some(at),
-                None => {}
-            }
-        }
-        for value in 0..count {
-            starts[value + 1] += starts[value];
-        }
-        let mut next = starts.clone();
-        let mut reads = vec![0; starts[count] as usize];
-        // Entries are in the order of their calls.
-        for (at, entry) in (0..).zip(entries) {
-            if let Some((value, true)) = observed(entry) {
-                reads[next[value] as usize] = at;
-                next[value] += 1;
-            }
-        }
-        Self {
-            reads,
-            starts,
-            cas_from,
-        }
-    }
-
-    fn reads_of(&self, value: u32) -> &[u32] {
-        let value = value as usize;
-        &self.reads[self.starts[value] as usize..self.starts[value + 1] as usize]
-    }
 }
 
 /// An entry that has its deadline before the call of one that is ahead of it, and that one, if there are any.

@@ -31,7 +31,10 @@ pub fn search<S: Slots>(
     let mut met_at = 0;
     let mut memo: Memo<S> = Memo::new(moves.counts_optional(), usize::MAX);
     let mut watch = Watch::new(limits, held);
-    let mut path = vec![beginning(moves, &mut |_| {})];
+    let expected = moves.schedule.order.len().min(super::RESERVED_MAX);
+    memo.reserve(expected);
+    let mut path = Vec::with_capacity(expected);
+    path.push(beginning(moves, &mut |_| {}));
     let mut optional: Vec<Move> = Vec::new();
     memo.admit(&path[0].configuration);
     let end = moves.schedule.len();
@@ -96,12 +99,7 @@ fn next_step<S: Slots>(
 }
 
 fn beginning<S: Slots>(moves: &mut Moves<'_>, log: &mut dyn FnMut(u32)) -> Frame<S> {
-    let mut configuration = Configuration {
-        rank: 0,
-        state: moves.initial(),
-        done: S::empty(),
-        used: S::empty(),
-    };
+    let mut configuration = Configuration::<S>::first(moves.initial());
     moves.settle(&mut configuration, true, log);
     Frame {
         configuration,

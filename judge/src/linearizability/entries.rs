@@ -11,8 +11,8 @@ use super::search::Answer;
 use crate::history::Operation;
 use crate::model::{Alike, Footprint, Model};
 pub use crate::special::NEVER;
+use crate::special::each_span;
 pub(crate) use crate::special::position;
-use crate::special::spans;
 use crate::{Op, Ret, Value};
 use rustc_hash::FxHashMap;
 
@@ -130,10 +130,12 @@ impl<'a, M: Model> Entries<'a, M> {
     }
 
     fn collect(operations: &[Operation<'a>], end: u32, initial: M) -> Self {
-        let mut classes: Vec<Class<'a>> = Vec::new();
+        let expected = operations.len().min(super::RESERVED_MAX);
+        let mut classes: Vec<Class<'a>> = Vec::with_capacity(expected);
         let mut entries: Vec<Entry<'a>> = Vec::with_capacity(operations.len());
         let mut known: FxHashMap<Class<'a>, u32> = FxHashMap::default();
-        for span in spans(operations, end) {
+        known.reserve(expected);
+        for span in each_span(operations, end) {
             let class = Class {
                 op: span.op,
                 ret: span.ret,
@@ -193,6 +195,7 @@ impl<'a, M: Model> Entries<'a, M> {
         states: &[M],
     ) -> Option<(Values, Vec<u32>)> {
         let mut numbers: FxHashMap<Value, u32> = FxHashMap::default();
+        numbers.reserve(footprints.len().min(super::RESERVED_MAX));
         let mut number = |value: Value| {
             let next = position(numbers.len());
             *numbers.entry(value).or_insert(next)

@@ -24,12 +24,12 @@
 //!
 //! With rules 1 to 3 done to a fixed point, it is plain that there is no linearization where an observer
 //! has no installer, an installer is called after its deadline, two cas from one unique value succeeded,
-//! or [`zones`] contradict one another. Where all values are unique, [`chains`] gives the answer without
-//! a search.
+//! [`zones`] contradict one another, or a value was seen after it was [`overwritten`]. Where all values are unique,
+//! [`chains`] gives the answer without a search.
 
 use super::chains;
 use super::entries::{Entry, NEVER, Values};
-use super::zones;
+use super::{overwritten, zones};
 
 /// An order of the entries that is a linearization, or some of them that contradict one another, each in the
 /// place of others that it can't go with.
@@ -55,10 +55,15 @@ struct Users {
 
 /// Applies the rules. What they tell, if that is the answer.
 pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof> {
-    if entries.iter().any(|entry| entry.deadline == NEVER) {
-        drop_optional(entries, values);
+    let mut users = count(entries, values);
+    let lacks_users = |(value, users): (u32, &Users)| match users.installers {
+        0 => value != values.initial,
+        _ => users.observers == 0,
+    };
+    if (0..).zip(&users).any(lacks_users) && entries.iter().any(|entry| entry.deadline == NEVER) {
+        drop_optional(entries, values, users);
+        users = count(entries, values);
     }
-    let users = count(entries, values);
     let set = set_deadlines(entries, values, &users).map_err(|entry| vec![entry]);
     if let Err(contradiction) = set.and_then(|()| mark(entries, values, &users)) {
         return Some(Err(contradiction));
@@ -73,7 +78,10 @@ pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof>
     if unique.iter().all(|unique| *unique) && entries.iter().all(in_chains) {
         return Some(chains::order(entries, values));
     }
-    zones::contradiction(entries, values, &unique).map(Err)
+    let found = zones::contradiction(entries, values, &unique);
+    found
+        .or_else(|| overwritten::contradiction(entries, values))
+        .map(Err)
 }
 
 fn count(entries: &[Entry<'_>], values: &Values) -> Vec<Users> {
@@ -97,8 +105,7 @@ fn is_unique(users: &[Users], value: u32, initial: u32) -> bool {
 }
 
 /// Rules 1 and 2, until nothing changes: a dropped cas is no observer and no installer any more.
-fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values) {
-    let mut users = count(entries, values);
+fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<Users>) {
     let effect = |entry: &Entry<'_>| values.effects[entry.class as usize];
     let mut installers: Vec<Vec<u32>> = vec![Vec::new(); values.count as usize];
     let mut observers = installers.clone();

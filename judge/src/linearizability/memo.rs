@@ -38,6 +38,13 @@ impl<S: Slots> Memo<S> {
         }
     }
 
+    pub fn reserve(&mut self, configurations: usize) {
+        self.first.reserve(configurations);
+        if self.optional {
+            self.sets.reserve(configurations);
+        }
+    }
+
     /// Remembers a configuration; false if it, or one that used fewer optional entries, is known.
     pub fn admit(&mut self, configuration: &Configuration<S>) -> bool {
         use std::collections::hash_map::Entry;

@@ -66,6 +66,8 @@ const WORTH_FEW: u64 = 32_000;
 /// Objects with fewer operations in all are judged before a thread would have started.
 const WORTH_THREADS: usize = 4_000;
 
+/// Tables begin with room for a short history, which would otherwise spend most of its time on growing them.
+const RESERVED_MAX: usize = 400;
 /// More threads would share the memory without being faster.
 const THREADS_MAX: usize = 8;
 
@@ -258,25 +260,14 @@ impl<M: Model> Linearizable<M> {
     /// what is near the reason why there is none, are positions among them.
     fn judge_one(&self, operations: &[Operation<'_>], end: u32, limits: Limits) -> SearchResult {
         if Instant::now() > limits.deadline {
-            return SearchResult {
-                answer: Answer::OutOf(Limit::Time),
-                configurations: 0,
-                reached: 0,
-                near: Vec::new(),
-            };
+            return Answer::OutOf(Limit::Time).into();
         }
-        if let Some(decision) = self.initial.decide(operations, end) {
-            return SearchResult {
-                answer: match decision {
-                    Decision::Linearizable(order) => {
-                        Answer::Linearizable(order.into_iter().map(position).collect())
-                    }
-                    Decision::NotLinearizable => Answer::NotLinearizable,
-                },
-                configurations: 0,
-                reached: 0,
-                near: Vec::new(),
-            };
+        match self.initial.decide(operations, end) {
+            Some(Decision::Linearizable(order)) => {
+                return Answer::Linearizable(order.into_iter().map(position).collect()).into();
+            }
+            Some(Decision::NotLinearizable) => return Answer::NotLinearizable.into(),
+            None => {}
         }
         let entries = Entries::prepare(operations, end, self.initial.clone(), true);
         let at_least = first_try(operations.len());
@@ -373,19 +364,24 @@ pub(crate) fn objects<'a, M: Model>(
 ) -> Vec<Object<'a>> {
     let mut places: FxHashMap<Option<Key>, usize> = FxHashMap::default();
     let mut objects: Vec<Object<'a>> = Vec::new();
+    let mut place = 0;
     for operation in operations.iter().filter(|operation| owns(operation.op())) {
         let key = M::partition(operation.op());
-        let place = match places.get(&key) {
-            Some(place) => *place,
-            None => {
+        if objects.get(place).is_none_or(|last| last.key != key) {
+            place = *places.entry(key).or_insert_with_key(|key| {
+                // The first object is often the only one.
+                let expected = if objects.is_empty() {
+                    operations.len()
+                } else {
+                    0
+                };
                 objects.push(Object {
                     key: key.clone(),
-                    operations: Vec::new(),
+                    operations: Vec::with_capacity(expected.min(RESERVED_MAX)),
                 });
-                places.insert(key, objects.len() - 1);
                 objects.len() - 1
-            }
-        };
+            });
+        }
         objects[place].operations.push(*operation);
     }
     objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));

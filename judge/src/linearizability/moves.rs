@@ -45,6 +45,18 @@ pub struct Configuration<S> {
     pub used: S,
 }
 
+impl<S: Slots> Configuration<S> {
+    /// Nothing has taken effect yet.
+    pub fn first(state: u32) -> Self {
+        Self {
+            rank: 0,
+            state,
+            done: S::empty(),
+            used: S::empty(),
+        }
+    }
+}
+
 /// An entry that can take effect, and the state afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
@@ -193,11 +205,9 @@ impl<'s> Moves<'s> {
                 let installs = values.effects[class.class as usize].installs;
                 installs.is_some_and(|value| self.wanted[value as usize] == self.now)
             });
-            let open = schedule.mutators_at(from.rank);
-            if !wanted || self.has_equal(from, class.class, open) {
-                continue;
-            }
-            if let Some(entry) = self.usable(from, class)
+            if wanted
+                && let Some(entry) = self.usable(from, class)
+                && !self.has_equal(from, class.class, schedule.mutators_at(from.rank))
                 && let Some(state) = self.transition(from.state, class.class)
                 && (state != from.state || self.takes_others(from, class.class))
                 && self.may_leave(from, entry, state)

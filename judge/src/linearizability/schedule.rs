@@ -6,6 +6,7 @@
 //! open, a small number, used again later.
 
 use super::entries::{Entry, NEVER, Values, position};
+use crate::graph::Rows;
 
 /// Open entries are listed for each rank as long as the lists take no more than so many numbers for
 /// each entry, and at all [`LISTED_MIN`].
@@ -58,15 +59,15 @@ pub struct OptionalClass {
 #[derive(Debug)]
 enum Open {
     Listed {
-        mutators: Lists,
-        reads: Lists,
+        mutators: Rows<u32>,
+        reads: Rows<u32>,
     },
     /// So many are open for so long that lists would take too much memory: by rank, one more than the
     /// last rank of an open entry. Between there are also entries that are not called yet.
     Scanned {
         ends: Vec<u32>,
         /// The ranks of entries that are no reads, by class.
-        classes: Lists,
+        classes: Rows<u32>,
     },
 }
 
@@ -74,27 +75,8 @@ impl Default for Open {
     fn default() -> Self {
         Open::Scanned {
             ends: Vec::new(),
-            classes: Lists::default(),
+            classes: Rows::new(),
         }
-    }
-}
-
-/// Lists one after the other: the one of number n is `members[starts[n]..starts[n + 1]]`.
-#[derive(Debug, Default)]
-struct Lists {
-    members: Vec<u32>,
-    starts: Vec<u32>,
-}
-
-impl Lists {
-    fn at(&self, number: u32) -> &[u32] {
-        let number = number as usize;
-        &self.members[self.starts[number] as usize..self.starts[number + 1] as usize]
-    }
-
-    fn close(&mut self, open: &[u32]) {
-        self.members.extend_from_slice(open);
-        self.starts.push(position(self.members.len()));
     }
 }
 
@@ -102,18 +84,18 @@ impl Lists {
 pub struct Crowd<'s> {
     schedule: &'s Schedule,
     ends: &'s [u32],
-    classes: &'s Lists,
+    classes: &'s Rows<u32>,
 }
 
 impl<'s> Crowd<'s> {
     pub fn classes(&self) -> usize {
-        self.classes.starts.len() - 1
+        self.classes.count()
     }
 
     /// The entries of a class that may be open at a rank, by deadline.
     pub fn at(&self, class: u32, rank: u32) -> impl Iterator<Item = u32> + use<'s> {
         let (schedule, end) = (self.schedule, self.ends[rank as usize]);
-        let ranks = self.classes.at(class);
+        let ranks = self.classes.row(class);
         let first = ranks.partition_point(|other| *other < rank);
         ranks[first..]
             .iter()
@@ -145,6 +127,21 @@ impl Schedule {
             values,
             ..Self::default()
         };
+        let optional = entries
+            .iter()
+            .filter(|entry| entry.deadline == NEVER)
+            .count();
+        schedule.optional.reserve_exact(optional);
+        schedule
+            .optional_classes
+            .reserve_exact(optional.min(classes));
+        schedule.order.reserve_exact(entries.len() - optional);
+        for (at, entry) in (0..).zip(entries) {
+            match entry.deadline {
+                NEVER => schedule.optional.push(at),
+                _ => schedule.order.push(at),
+            }
+        }
         schedule.arrange_optional();
         schedule.arrange_deadlines();
         schedule
@@ -152,9 +149,7 @@ impl Schedule {
 
     fn arrange_optional(&mut self) {
         let items = &self.items;
-        self.optional = (0..position(items.len()))
-            .filter(|at| items[*at as usize].deadline == NEVER)
-            .collect();
+
         self.optional
             .sort_unstable_by_key(|at| (items[*at as usize].class, items[*at as usize].call));
         self.optional_width = position(self.optional.len());
@@ -174,20 +169,15 @@ impl Schedule {
 
     fn arrange_deadlines(&mut self) {
         let items = &mut self.items;
-        self.order = (0..position(items.len()))
-            .filter(|at| items[*at as usize].deadline != NEVER)
-            .collect();
+
         let mut by_call = self.order.clone();
         self.order.sort_unstable_by_key(|at| {
             let item = &items[*at as usize];
-            (item.deadline, item.call)
+            u64::from(item.deadline) << 32 | u64::from(item.call)
         });
         by_call.sort_by_key(|at| items[*at as usize].call);
-        self.reads = by_call
-            .iter()
-            .copied()
-            .filter(|at| items[*at as usize].read)
-            .collect();
+        self.reads = by_call.clone();
+        self.reads.retain(|at| items[*at as usize].read);
 
         // Slots, and how much there would be to list.
         let mut free: Vec<u32> = Vec::new();
@@ -213,7 +203,7 @@ impl Schedule {
         }
         let lists = listed <= LISTED_MIN.max(LISTED_PER_ENTRY * self.order.len());
         self.open = match lists {
-            true => self.list(&by_call),
+            true => self.list(&by_call, listed),
             false => self.ends(&by_call),
         };
     }
@@ -226,13 +216,13 @@ impl Schedule {
         ranks
     }
 
-    fn list(&self, by_call: &[u32]) -> Open {
+    fn list(&self, by_call: &[u32], listed: usize) -> Open {
         let ranks = self.ranks();
-        let (mut mutators, mut reads) = (Lists::default(), Lists::default());
+        let rows = || Rows::with_capacity(self.order.len(), listed.min(super::RESERVED_MAX));
+        let (mut mutators, mut reads) = (rows(), rows());
         let (mut open_mutators, mut open_reads): (Vec<u32>, Vec<u32>) = (Vec::new(), Vec::new());
         let mut next = by_call.iter().peekable();
-        mutators.starts.push(0);
-        reads.starts.push(0);
+
         for at in &self.order {
             let deadline = self.item(*at).deadline;
             while let Some(new) = next.next_if(|new| self.item(**new).call < deadline) {
@@ -244,8 +234,8 @@ impl Schedule {
                     open.partition_point(|other| ranks[*other as usize] < ranks[*new as usize]);
                 open.insert(place, *new);
             }
-            mutators.close(&open_mutators);
-            reads.close(&open_reads);
+            mutators.push_row(&open_mutators);
+            reads.push_row(&open_reads);
             let open = match self.item(*at).read {
                 true => &mut open_reads,
                 false => &mut open_mutators,
@@ -268,19 +258,17 @@ impl Schedule {
             end
         });
         let ends = ends.collect();
-        let mut by_class: Vec<Vec<u32>> = vec![Vec::new(); self.shared.len()];
-        for (rank, at) in (0..).zip(&self.order) {
-            let item = self.item(*at);
-            if !item.read {
-                by_class[item.class as usize].push(rank);
-            }
-        }
-        let mut classes = Lists::default();
-        classes.starts.push(0);
-        by_class.retain(|ranks| !ranks.is_empty());
-        for ranks in by_class {
-            classes.close(&ranks);
-        }
+        let ranks = (0..)
+            .zip(&self.order)
+            .filter(|(_, at)| !self.item(**at).read);
+        let all = Rows::of(
+            self.shared.len(),
+            ranks.map(|(rank, at)| (self.item(*at).class, rank)),
+        );
+        let mut classes = Rows::new();
+        let rows = (0..position(all.count())).map(|class| all.row(class));
+        rows.filter(|ranks| !ranks.is_empty())
+            .for_each(|ranks| classes.push_row(ranks));
         Open::Scanned { ends, classes }
     }
 
@@ -302,7 +290,7 @@ impl Schedule {
     #[inline]
     pub fn mutators_at(&self, rank: u32) -> &[u32] {
         match &self.open {
-            Open::Listed { mutators, .. } => mutators.at(rank),
+            Open::Listed { mutators, .. } => mutators.row(rank),
             Open::Scanned { ends, .. } => &self.order[rank as usize..ends[rank as usize] as usize],
         }
     }
@@ -325,7 +313,7 @@ impl Schedule {
     #[inline]
     pub fn reads_at(&self, rank: u32) -> &[u32] {
         match &self.open {
-            Open::Listed { reads, .. } => reads.at(rank),
+            Open::Listed { reads, .. } => reads.row(rank),
             Open::Scanned { ends, .. } => &self.order[rank as usize..ends[rank as usize] as usize],
         }
     }
@@ -359,15 +347,8 @@ impl Schedule {
     /// Bytes that this holds, about.
     pub fn memory(&self) -> usize {
         let open = match &self.open {
-            Open::Listed { mutators, reads } => {
-                mutators.members.capacity()
-                    + mutators.starts.capacity()
-                    + reads.members.capacity()
-                    + reads.starts.capacity()
-            }
-            Open::Scanned { ends, classes } => {
-                ends.capacity() + classes.members.capacity() + classes.starts.capacity()
-            }
+            Open::Listed { mutators, reads } => mutators.capacity() + reads.capacity(),
+            Open::Scanned { ends, classes } => ends.capacity() + classes.capacity(),
         };
         let leave = self.values.as_ref().map_or(0, |values| {
             values.leave.capacity() * size_of::<super::look_ahead::Leave>()

@@ -1,8 +1,7 @@
 //! Searches for a linearization of one object.
 //!
 //! Several ways are taken in turn, each with more configurations than the time before: depth first
-//! ([`depth`]), which is quick to find a linearization; a look for [values](overwritten) that were seen too
-//! late, which needs no search; the same as if operations of unknown outcome
+//! ([`depth`]), which is quick to find a linearization; the same as if operations of unknown outcome
 //! could take effect again and again, which is quick to find that there is none; a short part of the
 //! history before the deadline that none got past ([`window`]), which is quicker still if it is
 //! enough; and breadth first ([`breadth`]), which needs the least memory and bears the most operations
@@ -14,7 +13,7 @@ use super::moves::Moves;
 use super::schedule::Schedule;
 use super::slots::{Mask, Slots, Span};
 use super::states::{States, Transitions};
-use super::{breadth, depth, overwritten, window};
+use super::{breadth, depth, window};
 use crate::model::Model;
 use std::time::Instant;
 
@@ -52,6 +51,18 @@ pub struct SearchResult {
     pub reached: u32,
     /// Where no linearization was found: entries close to the reason.
     pub near: Vec<u32>,
+}
+
+impl From<Answer> for SearchResult {
+    /// It took no search.
+    fn from(answer: Answer) -> Self {
+        Self {
+            answer,
+            configurations: 0,
+            reached: 0,
+            near: Vec::new(),
+        }
+    }
 }
 
 /// How often the clock is read.
@@ -120,10 +131,8 @@ impl Watch {
 /// Searches within limits.
 pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResult {
     let at_once = |answer: Answer| SearchResult {
-        answer,
-        configurations: 0,
-        reached: 0,
         near: prepared.contradiction.clone(),
+        ..answer.into()
     };
     if let Some(answer) = &prepared.answer {
         return at_once(answer.clone());
@@ -143,29 +152,13 @@ pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResu
         _ => in_turn::<Span>,
     };
     let mut found = in_turn(&prepared.entries, schedule, &mut states, limits, held);
-    if !matches!(found.answer, Answer::Linearizable(_)) && found.near.is_empty() {
+    if !matches!(found.answer, Answer::Linearizable(_)) {
         // The deadline that none got past.
         found
             .near
             .extend(schedule.order.get(found.reached as usize));
     }
     found
-}
-
-/// A contradiction among values that were written over shows at once that there is no order.
-fn overwritten_way(entries: &[Entry<'_>], schedule: &Schedule, reached: u32) -> SearchResult {
-    let values = schedule.values.as_ref();
-    let found = values.and_then(|values| overwritten::contradiction(entries, values));
-    SearchResult {
-        answer: match found {
-            Some(_) => Answer::NotLinearizable,
-            // Once is enough.
-            None => Answer::OutOf(Limit::Memory),
-        },
-        configurations: 0,
-        reached,
-        near: found.unwrap_or_default(),
-    }
 }
 
 fn window_way((refuted, spent): (Result<bool, Limit>, u64), reached: u32) -> SearchResult {
@@ -190,7 +183,6 @@ fn in_turn<S: Slots>(
 ) -> SearchResult {
     let mut ways = vec![Way::Depth];
     if schedule.values.is_some() {
-        ways.push(Way::Overwritten);
         // Other states may grow without end when the same operations happen again and again.
         if !schedule.optional.is_empty() {
             ways.push(Way::Relaxed);
@@ -203,7 +195,7 @@ fn in_turn<S: Slots>(
         tried => (tried.saturating_mul(MORE), u64::MAX),
     };
     let mut configurations = first.min(limits.configurations);
-    let (mut all, mut reached, mut near) = (0, 0, Vec::new());
+    let (mut all, mut reached) = (0, 0);
     loop {
         let now = Limits {
             configurations,
@@ -215,8 +207,7 @@ fn in_turn<S: Slots>(
             if answer.is_some() || timed_out {
                 return true;
             }
-            let mut found = match way {
-                Way::Overwritten => overwritten_way(entries, schedule, reached),
+            let found = match way {
                 Way::Window => {
                     let refuted = window::refutes(entries, schedule, states, reached, now, held);
                     window_way(refuted, reached)
@@ -224,7 +215,6 @@ fn in_turn<S: Slots>(
                 _ => way.search::<S>(schedule, states, now, patience, held),
             };
             all += found.configurations;
-            near = std::mem::take(&mut found.near);
             // As if unknown operations happened twice, one gets further than one can.
             if *way != Way::Relaxed {
                 reached = reached.max(found.reached);
@@ -256,7 +246,7 @@ fn in_turn<S: Slots>(
                 answer,
                 configurations: all,
                 reached,
-                near,
+                near: Vec::new(),
             };
         }
         patience = u64::MAX;
@@ -271,8 +261,6 @@ pub enum Way {
     Depth,
     /// Depth first, as if operations of unknown outcome could take effect any number of times.
     Relaxed,
-    /// See [`overwritten`].
-    Overwritten,
     /// See [`window`].
     Window,
     Breadth,
@@ -291,9 +279,7 @@ impl Way {
         match self {
             Way::Depth => depth::search::<S>(moves, limits, patience, held),
             Way::Relaxed => depth::search_relaxed::<S>(moves, limits, held),
-            Way::Breadth | Way::Window | Way::Overwritten => {
-                breadth::search::<S>(moves, limits, held)
-            }
+            Way::Breadth | Way::Window => breadth::search::<S>(moves, limits, held),
         }
     }
 }

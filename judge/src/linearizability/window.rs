@@ -144,12 +144,7 @@ pub fn possible<S: Slots>(
     begins.push(values.map_or(0, |values| values.count));
     begins.sort_unstable();
     begins.dedup();
-    let roots = begins.into_iter().map(|state| Configuration {
-        rank: 0,
-        state,
-        done: S::empty(),
-        used: S::empty(),
-    });
+    let roots = begins.into_iter().map(Configuration::first);
     let mut moves = Moves::new(window, states, false);
     Breadth::<S>::new(&mut moves, roots, false, usize::MAX, watch).advance(window.len())
 }

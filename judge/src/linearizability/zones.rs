@@ -27,6 +27,8 @@ struct Zone {
 /// The last entries of two zones that contradict one another, if there are any. `unique` tells of each value
 /// whether it has one installer only (the initial value: none).
 pub fn contradiction(entries: &[Entry<'_>], values: &Values, unique: &[bool]) -> Option<Vec<u32>> {
+    // It takes two.
+    unique.iter().filter(|unique| **unique).nth(1)?;
     let mut zones: Vec<Option<Zone>> = vec![None; unique.len()];
     if unique[values.initial as usize] {
         zones[values.initial as usize] = Some(Zone {

@@ -81,10 +81,18 @@ impl Span<'_> {
 /// The operations that took effect, or may have, as far as they are known just before position `end`.
 /// Failed ones and reads of unknown outcome tell nothing and are left out.
 pub fn spans<'a>(operations: &[Operation<'a>], end: u32) -> Vec<Span<'a>> {
+    each_span(operations, end).collect()
+}
+
+#[inline]
+pub(crate) fn each_span<'a>(
+    operations: &[Operation<'a>],
+    end: u32,
+) -> impl Iterator<Item = Span<'a>> {
     let known = operations
         .iter()
-        .take_while(|operation| position(operation.invoked_at) < end);
-    let spans = known.enumerate().map(|(at, operation)| {
+        .take_while(move |operation| position(operation.invoked_at) < end);
+    let spans = known.enumerate().map(move |(at, operation)| {
         let completed = operation.completed_at.map(position).filter(|at| *at < end);
         let (ret, deadline) = match (operation.ret(), completed) {
             (Some(ret), Some(deadline)) => (Some(ret), deadline),
@@ -99,10 +107,10 @@ pub fn spans<'a>(operations: &[Operation<'a>], end: u32) -> Vec<Span<'a>> {
         }
     });
     let tells = |span: &Span<'_>| span.ret.is_some() || !span.op.is_read_only();
-    let spans = spans.filter(|span| tells(span) && operations[span.at].failure().is_none());
-    spans.collect()
+    spans.filter(move |span| tells(span) && operations[span.at].failure().is_none())
 }
 
+#[inline]
 pub(crate) fn position(at: usize) -> u32 {
     u32::try_from(at).expect("a history of 4 billion events does not fit into memory")
 }

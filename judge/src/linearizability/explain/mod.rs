@@ -68,7 +68,9 @@ impl<M: Model> Linearizable<M> {
                 configurations: WHOLE,
                 ..limits
             };
-            if let Some(told) = self.explain_part(object, object, None, limits) {
+            if let Some(told) =
+                self.explain_part(object, object, None, found.near.last().copied(), limits)
+            {
                 return told;
             }
         }
@@ -85,7 +87,8 @@ impl<M: Model> Linearizable<M> {
             false => None,
         };
         let part = part.or_else(|| self.neighbourhood(object, &traces, &near, limits));
-        let told = part.and_then(|part| self.explain_part(object, &part, Some(&traces), limits));
+        let told =
+            part.and_then(|part| self.explain_part(object, &part, Some(&traces), None, limits));
         told.unwrap_or_else(|| self.point_out(object, &near))
     }
 
@@ -96,10 +99,10 @@ impl<M: Model> Linearizable<M> {
         object: &Object<'_>,
         part: &Object<'_>,
         traces: Option<&Traces<'_, '_>>,
+        suspect: Option<u32>,
         limits: Limits,
     ) -> Option<Verdict> {
-        let completions = completions(&part.operations);
-        let (_, culprit) = completions[self.first_bad(part, &completions, limits)?];
+        let (culprit, order) = self.first_bad(part, suspect, limits)?;
         let culprit = &part.operations[culprit];
         let possible = match (self.initial.value(), traces) {
             (Some(_), None) => self.possible_values(object, culprit, limits),
@@ -112,11 +115,6 @@ impl<M: Model> Linearizable<M> {
             (None, None) => self.possible_states(object, culprit, limits),
             // It depends on all that came before the part.
             (None, Some(_)) => Possible::default(),
-        };
-        let end = culprit.completed_at.unwrap_or_default() as u32;
-        let order = match self.judge_one(&part.operations, end, limits).answer {
-            Answer::Linearizable(order) => order,
-            _ => Vec::new(),
         };
         let shown = order.len().saturating_sub(SHOWN);
         let last = order[shown..].iter();
@@ -141,7 +139,7 @@ impl<M: Model> Linearizable<M> {
     fn point_out(&self, object: &Object<'_>, near: &[u32]) -> Verdict {
         let near = near.iter().map(|at| &object.operations[*at as usize]);
         let mut near: Vec<&Operation<'_>> = near.collect();
-        near.sort_by_key(|operation| operation.completed_at.filter(|_| operation.is_ok()));
+        near.sort_by_key(|operation| operation.succeeded_at());
         let Some(culprit) = near.pop().filter(|operation| operation.is_ok()) else {
             return Verdict::invalid(format!(
                 "{} is not linearizable; its shortest violation was not found in time",
@@ -186,33 +184,43 @@ impl<M: Model> Linearizable<M> {
         }
     }
 
-    /// The first completion, in real time, up to which there is no linearization.
+    /// The first operation, in real time, up to whose completion there is no linearization; and one up to just before.
     fn first_bad(
         &self,
         object: &Object<'_>,
-        completions: &[(usize, usize)],
+        suspect: Option<u32>,
         limits: Limits,
-    ) -> Option<usize> {
-        let refuted_after = |completion: usize| {
-            let end = completions[completion].0 as u32 + 1;
-            match self.judge_one(&object.operations, end, limits).answer {
-                Answer::Linearizable(_) => Some(false),
-                Answer::NotLinearizable => Some(true),
-                Answer::OutOf(_) => None,
-            }
+    ) -> Option<(usize, Vec<u32>)> {
+        let completions = completions(&object.operations);
+        let before = |end: usize| {
+            self.judge_one(&object.operations, end as u32, limits)
+                .answer
         };
+        // Mostly it is the one at which the search got stuck.
+        if let Some(&(end, at)) = completions
+            .iter()
+            .find(|(_, at)| Some(*at as u32) == suspect)
+            && let Answer::Linearizable(order) = before(end)
+            && before(end + 1) == Answer::NotLinearizable
+        {
+            return Some((at, order));
+        }
         // A beginning of a history that has a linearization has one too: so halving finds the first
         // that has none. All completions together have none.
         let (mut good, mut bad) = (0, completions.len().checked_sub(1)?);
         while good < bad {
             let middle = good + (bad - good) / 2;
-            if refuted_after(middle)? {
-                bad = middle;
-            } else {
-                good = middle + 1;
+            match before(completions[middle].0 + 1) {
+                Answer::Linearizable(_) => good = middle + 1,
+                Answer::NotLinearizable => bad = middle,
+                Answer::OutOf(_) => return None,
             }
         }
-        Some(bad)
+        let (end, at) = completions[bad];
+        Some(match before(end) {
+            Answer::Linearizable(order) => (at, order),
+            _ => (at, Vec::new()),
+        })
     }
 }
 

@@ -84,7 +84,7 @@ impl<M: Model> Linearizable<M> {
             .zip(all)
             .take_while(|(_, other)| Some(other.invoked_at) < operation.completed_at);
         let latest = latest.filter(|(_, other)| {
-            let end = other.completed_at.filter(|_| other.is_ok());
+            let end = other.succeeded_at();
             other.failure().is_none() && end.is_none_or(|end| end >= since)
         });
         let latest: Vec<u32> = latest.map(|(at, _)| at).take(LATEST_MAX + 1).collect();

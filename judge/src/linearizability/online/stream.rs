@@ -353,12 +353,7 @@ impl<M: Model> Stream<M> {
         // Each operation of the stretch is an entry: those that are none left no trace.
         debug_assert_eq!(stretch.len(), schedule.items.len());
         let roots = self.stands.iter().zip(&numbers).map(|(stand, state)| {
-            let mut root = Configuration {
-                rank: 0,
-                state: *state,
-                done: S::empty(),
-                used: S::empty(),
-            };
+            let mut root = Configuration::<S>::first(*state);
             for invoked_at in &stand.done {
                 let entry = stretch.partition_point(|held| held.invoked_at < *invoked_at);
                 let item = &schedule.items[entry];

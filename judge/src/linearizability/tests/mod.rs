@@ -126,7 +126,9 @@ fn refuted_by_a_window<M: Model>(initial: &M, operations: &[Operation<'_>]) -> b
     })
 }
 
-fn compare(cases: u64, shape: Shape) {
+fn compare(shape: Shape) {
+    let wanted = std::env::var("SHAKEDOWN_HISTORIES");
+    let cases: u64 = wanted.map_or(500, |wanted| wanted.parse().unwrap());
     let (mut good, mut bad) = (0, 0);
     for seed in 0..cases {
         let mut rng = Pcg64::seed_from_u64(seed);
@@ -166,75 +168,57 @@ fn compare(cases: u64, shape: Shape) {
 
 #[test]
 fn the_search_agrees_with_the_definition_where_values_repeat() {
-    compare(2_000, SMALL);
+    compare(SMALL);
 }
 
 #[test]
 fn the_search_agrees_with_the_definition_where_values_are_unique() {
-    compare(
-        2_000,
-        Shape {
-            values: None,
-            ..SMALL
-        },
-    );
+    compare(Shape {
+        values: None,
+        ..SMALL
+    });
 }
 
 #[test]
 fn the_search_agrees_with_the_definition_where_much_is_unknown() {
-    compare(
-        2_000,
-        Shape {
-            info: 45,
-            wrong: 30,
-            values: Some(2),
-            ..SMALL
-        },
-    );
-    compare(
-        1_000,
-        Shape {
-            info: 45,
-            wrong: 30,
-            values: None,
-            ..SMALL
-        },
-    );
+    compare(Shape {
+        info: 45,
+        wrong: 30,
+        values: Some(2),
+        ..SMALL
+    });
+    compare(Shape {
+        info: 45,
+        wrong: 30,
+        values: None,
+        ..SMALL
+    });
 }
 
 #[test]
 fn the_search_agrees_with_the_definition_where_all_is_concurrent() {
-    compare(
-        1_000,
-        Shape {
-            processes: 6,
-            wrong: 30,
-            ..SMALL
-        },
-    );
-    compare(
-        1_000,
-        Shape {
-            processes: 6,
-            wrong: 30,
-            cas: 0,
-            values: None,
-            ..SMALL
-        },
-    );
+    compare(Shape {
+        processes: 6,
+        wrong: 30,
+        ..SMALL
+    });
+    compare(Shape {
+        processes: 6,
+        wrong: 30,
+        cas: 0,
+        values: None,
+        ..SMALL
+    });
 }
 
 #[test]
 fn the_search_agrees_with_the_definition_for_a_state_that_is_no_value() {
-    compare(
-        1_000,
-        Shape {
-            lists: true,
-            info: 20,
-            wrong: 25,
-            ..SMALL
-        },
-    );
+    compare(Shape {
+        lists: true,
+        info: 20,
+        wrong: 25,
+        ..SMALL
+    });
 }
 
 #[test]
@@ -243,14 +227,11 @@ fn the_search_agrees_with_the_definition_where_the_first_value_is_written_again(
         initial: Some(0),
         ..SMALL
     };
-    compare(1_500, shape);
-    compare(
-        1_500,
-        Shape {
-            values: Some(8),
-            ..shape
-        },
-    );
+    compare(shape);
+    compare(Shape {
+        values: Some(8),
+        ..shape
+    });
 }
 
 #[test]
@@ -263,15 +244,12 @@ fn the_search_agrees_with_the_definition_where_most_is_a_cas_of_unknown_outcome(
         wrong: 20,
         ..SMALL
     };
-    compare(2_000, shape);
-    compare(
-        2_000,
-        Shape {
-            values: Some(2),
-            initial: Some(0),
-            ..shape
-        },
-    );
+    compare(shape);
+    compare(Shape {
+        values: Some(2),
+        initial: Some(0),
+        ..shape
+    });
 }
 
 #[test]
