@@ -66,7 +66,10 @@ fn judge(history: &History, budget: Budget, is_whole: bool) -> Verdict {
     examine(history, budget, |operations, meter| {
         let mut findings = Findings::of(&KINDS);
         let mut streams: BTreeMap<&Key, Stream<'_>> = BTreeMap::new();
-        for done in operations {
+        // The first watch that gave an event is the one that ended first.
+        let mut by_end = Vec::from_iter(operations);
+        by_end.sort_by_key(|done| done.completed_at);
+        for done in by_end {
             meter.work(1)?;
             match (done.op(), done.ret()) {
                 (Op::Publish { key, value }, _) => {
@@ -114,10 +117,6 @@ fn named(event: i64) -> String {
         true => format!("the removal of {}", event.unsigned_abs()),
         false => format!("event {event}"),
     }
-}
-
-fn acknowledged_at(write: Done<'_>) -> Option<usize> {
-    write.completed_at.filter(|_| write.is_ok())
 }
 
 impl<'h> Stream<'h> {
@@ -239,10 +238,10 @@ impl<'h> Stream<'h> {
         stretches.into_iter().collect()
     }
 
-    /// An event stands after all that were acknowledged before its write began, and before all whose writes began after it was
-    /// acknowledged. Returns the number of acknowledged events that may be still to come.
+    /// An event stands after all that were acknowledged or delivered before its write began, and before all whose writes
+    /// began after it was acknowledged. Returns the number of acknowledged events that may be still to come.
     fn against_real_time(&self, findings: &mut Findings) -> usize {
-        // By moment: the last event of those acknowledged until then, and the first of those written from then on.
+        // By moment: the last event of those known until then, and the first of those written from then on.
         let (mut latest, mut earliest) = (BTreeMap::new(), BTreeMap::new());
         let delivered = || {
             self.events
@@ -255,7 +254,11 @@ impl<'h> Stream<'h> {
             }
         }
         for (at, write, watch) in delivered().rev() {
-            if let Some(moment) = acknowledged_at(write)
+            if let Some(moment) = write
+                .succeeded_at()
+                .into_iter()
+                .chain(watch.completed_at)
+                .min()
                 && latest.range(..moment).next().is_none()
             {
                 latest.insert(moment, (at, write, watch));
@@ -270,13 +273,13 @@ impl<'h> Stream<'h> {
             if let Some(&(at, watch)) = self.positions.get(&event) {
                 if let Some((later, first, other)) = before.filter(|before| before.0 > at) {
                     findings.add("reordered", || {
-                        let text = format!("{} of {} is at position {at}, though the event at {later} was acknowledged before it was written", named(event), who(write));
+                        let text = format!("{} of {} is at position {at}, though the event at {later} was acknowledged or delivered before it was written", named(event), who(write));
                         Case::new(text, [first, write, watch, other])
                     });
                 }
                 continue;
             }
-            let Some(moment) = acknowledged_at(write).filter(|_| self.makes_event(write)) else {
+            let Some(moment) = write.succeeded_at().filter(|_| self.makes_event(write)) else {
                 continue;
             };
             let Some((_, &(to, next, watch))) = earliest.range(moment..).next() else {
@@ -304,7 +307,11 @@ impl<'h> Stream<'h> {
         let Op::Remove { value, .. } = write.op() else {
             return true;
         };
-        let published = self.writes.get(value).copied().and_then(acknowledged_at);
+        let published = self
+            .writes
+            .get(value)
+            .copied()
+            .and_then(Operation::succeeded_at);
         published.is_some_and(|moment| moment < write.invoked_at)
     }
 }

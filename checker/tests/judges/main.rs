@@ -25,6 +25,7 @@ mod monotonic;
 mod notation;
 mod scene;
 mod set_full;
+mod subscriptions;
 mod timestamped;
 mod together;
 mod total_queue;

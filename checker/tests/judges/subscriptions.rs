@@ -1,0 +1,145 @@
+use crate::agreement::{check, told};
+use crate::scene::{Object, before, operations, play};
+use checker::history::Operation;
+use checker::subscriptions::Subscriptions;
+use checker::{History, Key, Op, Ret, Validity, Value};
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64;
+
+/// Between two positions there is room for all events that nobody got.
+const GAP: i64 = 10;
+
+/// A stream that is compacted, and now and then loses, repeats, moves or foretells events.
+#[derive(Default)]
+struct Flawed {
+    events: Vec<i64>,
+    published: i64,
+}
+
+impl Object for Flawed {
+    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+        let key = 1.into();
+        if self.published == 4 || rng.random_bool(0.5) {
+            return Op::Watch {
+                key,
+                after: GAP * rng.random_range(-1..3).max(0),
+            };
+        }
+        self.published += 1;
+        Op::Publish {
+            key,
+            value: self.published,
+        }
+    }
+
+    fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
+        match rng.random_range(0..60) {
+            0 => drop(self.events.pop()),
+            1 => self.events.reverse(),
+            2 => self.events.push(rng.random_range(1..5)),
+            3 => self.events.insert(0, self.published + 1),
+            _ => {}
+        }
+        match *op {
+            Op::Publish { value, .. } => {
+                if !self.events.contains(&value) {
+                    self.events.push(value);
+                }
+                Ret::Done
+            }
+            Op::Watch { after, .. } => {
+                let events = (1..)
+                    .map(|n| n * GAP)
+                    .zip(&self.events)
+                    .filter(|(at, _)| *at > after);
+                let given = events.filter_map(|(at, event)| match rng.random_range(0..40) {
+                    0 => None,
+                    1..8 => Some((at.into(), Value::Nil)),
+                    _ => Some((at.into(), Value::Int(*event))),
+                });
+                Ret::Map(given.collect())
+            }
+            _ => unreachable!(),
+        }
+    }
+}
+
+/// A watch says that the first event after a position is this one, at another.
+struct Claim<'a> {
+    after: i64,
+    at: i64,
+    event: i64,
+    watch: Operation<'a>,
+}
+
+/// Tries every order of the writes that are left, each at the first position that the claims allow.
+fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) -> bool {
+    let of = |event: i64| claims.iter().filter(move |claim| claim.event == event);
+    let is_due = |(event, write): &(i64, Operation<'_>)| write.is_ok() || of(*event).count() > 0;
+    !left.iter().any(is_due)
+        || left.iter().enumerate().any(|(place, (event, write))| {
+            let is_too_early = left.iter().any(|(other, by)| {
+                (by.is_ok() && before(by, write))
+                    || of(*other).any(|claim| before(&claim.watch, write))
+            });
+            let fits = |at: &i64| {
+                claims.iter().all(|claim| match claim.event == *event {
+                    true => claim.at == *at,
+                    false => !(claim.after + 1..=claim.at).contains(at),
+                })
+            };
+            let rest = [&left[..place], &left[place + 1..]].concat();
+            !is_too_early
+                && (last + 1..20 * GAP)
+                    .find(fits)
+                    .is_some_and(|at| has_stream(&rest, claims, at))
+        })
+}
+
+fn is_explained(history: &History) -> bool {
+    let (mut writes, mut claims) = (Vec::new(), Vec::new());
+    for one in operations(history) {
+        match (one.op(), one.ret()) {
+            (Op::Publish { value, .. }, _) if one.failure().is_none() => writes.push((*value, one)),
+            (&Op::Watch { mut after, .. }, Some(Ret::Map(given))) => {
+                for pair in given.iter() {
+                    let Key::Int(at) = pair.0 else { unreachable!() };
+                    if let Value::Int(event) = pair.1 {
+                        claims.push(Claim {
+                            after,
+                            at,
+                            event,
+                            watch: one,
+                        });
+                    }
+                    after = at;
+                }
+            }
+            _ => {}
+        }
+    }
+    let is_written = |claim: &Claim<'_>| writes.iter().any(|(event, _)| *event == claim.event);
+    claims.iter().all(is_written) && has_stream(&writes, &claims, 0)
+}
+
+#[test]
+fn random_streams_are_judged_by_trying_all_orders() {
+    let mut counts = [0; 3];
+    for seed in 0..crate::cases::cases(10_000) {
+        let history = play(&mut Pcg64::seed_from_u64(seed), 10, &mut Flawed::default());
+        let verdict = check(&Subscriptions, &history);
+        let wrong = match is_explained(&history) {
+            true => Validity::Invalid,
+            false => Validity::Valid,
+        };
+        assert_ne!(
+            verdict.valid,
+            wrong,
+            "seed {seed}: {}\n{}",
+            verdict.reason,
+            told(&history)
+        );
+        counts[verdict.valid as usize] += 1;
+    }
+    assert!(counts[0] > 1_000 && counts[2] > 1_000, "{counts:?}");
+}
