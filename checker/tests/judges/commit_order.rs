@@ -178,3 +178,18 @@ fn two_sessions_that_each_end_with_the_other_s_write_have_no_commit_order() {
          T5 read 1 in 7 from T0 having seen T1, which wrote 2 there, so T1 is before T0"
     );
 }
+
+#[test]
+fn a_read_that_is_not_repeated_is_told_by_itself() {
+    let text = "w 7 1\n=====\nw 7 2\n=====\nr 7 1\nr 7 2\n";
+    let history = formats::read(text.as_bytes(), "h", Default::default())
+        .unwrap()
+        .history;
+    assert_eq!(judged("read-committed", &history).valid, Validity::Valid);
+    assert_eq!(
+        judged("read-atomic", &history).reason,
+        "not session-read-atomic: no commit order: \
+         T2 read 2 in 7 from T1 having seen T0, which wrote 1 there, so T0 is before T1; \
+         T2 read 1 in 7 from T0 having seen T1, which wrote 2 there, so T1 is before T0"
+    );
+}

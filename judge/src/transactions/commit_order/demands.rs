@@ -88,6 +88,15 @@ impl Accesses {
                 names,
             )));
         }
+        if level != CommitOrder::ReadCommitted
+            && let Some(demands) = self.unrepeated_read()
+        {
+            let cycle = demands
+                .each_ref()
+                .map(|demand| (demand.first, demand.second));
+            reasons.extend(demands.map(|demand| (demand.first, demand)));
+            return Ok(Some(self.tell(&cycle, &reasons, &causes, names)));
+        }
         let (mut edges, mut done, all) = (Vec::new(), 0, self.sessions.count() as u32);
         let graph = loop {
             // Vector clocks take long, and those of a few sessions may show a cycle already.
@@ -118,6 +127,26 @@ impl Accesses {
             Ok(())
         })?;
         Ok(Some(self.tell(&cycle, &reasons, &causes, names)))
+    }
+
+    /// The shortest cycle where reads are atomic: a transaction read one register from two others.
+    fn unrepeated_read(&self) -> Option<[Demand; 2]> {
+        let mut last = vec![(self.initial(), 0); self.keys];
+        for reader in 0..self.initial() {
+            for &(key, source) in self.reads.row(reader) {
+                let (by, other) = std::mem::replace(&mut last[key as usize], (reader, source));
+                if by == reader && other != source {
+                    let pairs = [(other, source), (source, other)];
+                    return Some(pairs.map(|(first, second)| Demand {
+                        first,
+                        second,
+                        reader,
+                        key,
+                    }));
+                }
+            }
+        }
+        None
     }
 
     fn demands(
