@@ -5,8 +5,8 @@
 
 mod edn;
 mod json;
+mod json_event;
 
-use super::line::FIELDS;
 use std::fmt::{self, Write};
 
 /// Deeper nesting is an error: no history needs it.
@@ -126,25 +126,11 @@ impl Tape {
 
     /// All values that were scanned.
     pub fn values(&self) -> Items<'_> {
-        self.values_from(0)
-    }
-
-    fn values_from(&self, at: u32) -> Items<'_> {
         Items {
             tape: self,
-            at,
+            at: 0,
             end: self.parts.len() as u32,
         }
-    }
-
-    /// The fields of an event in JSON, if it is written as most are. This is only a shortcut: of anything unusual the event
-    /// as a whole tells more.
-    pub fn fields<'t>(&'t mut self, text: &'t str) -> Option<[Option<Datum<'t>>; FIELDS.len()]> {
-        let (mut fields, list) = self.scanner(text).fields()?;
-        if let Some((field, place)) = list {
-            fields[field] = self.values_from(place).next();
-        }
-        Some(fields)
     }
 
     /// Where a field of the first value begins in its text; 0 if it is not there.

@@ -4,7 +4,7 @@
 
 use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
-use super::line::{Line, Misfit, header};
+use super::line::{Fields, Line, Misfit, header};
 use super::source::{Next, ReadError, Source};
 use std::io::BufRead;
 
@@ -50,13 +50,12 @@ fn take_all(
             continue;
         }
         tape.clear();
-        let fields = match notation {
-            Notation::Json => tape.fields(text),
-            Notation::Edn => None,
-        };
-        let taken = if let Some(fields) = fields {
-            let line = Line::new(fields, Vec::new());
-            line.and_then(|line| assembler.take(&line, source.line()))
+        let mut fields = Fields::default();
+        let taken = if notation == Notation::Json && tape.fields(text, &mut fields).is_some() {
+            match Line::new(&fields, Vec::new()) {
+                Ok(ref line) => assembler.take(line, source.line()),
+                Err(misfit) => Err(misfit),
+            }
         } else {
             tape.clear();
             if let Err(wrong) = tape.scan(text) {

@@ -10,6 +10,9 @@ pub const FIELDS: [&str; 8] = [
     "index", "time", "process", "type", "f", "key", "value", "error",
 ];
 
+/// The values of [`FIELDS`].
+pub type Fields<'t> = [Option<Datum<'t>>; FIELDS.len()];
+
 /// An event as it was written.
 #[derive(Debug)]
 pub struct Line<'t> {
@@ -108,16 +111,13 @@ impl<'t> Line<'t> {
                 return Err(Misfit::new(field, problem));
             }
         }
-        Self::new(fields, unknown)
+        Self::new(&fields, unknown)
     }
 
     /// Of the values of [`FIELDS`], and the names of others.
-    #[inline]
-    pub fn new(
-        fields: [Option<Datum<'t>>; FIELDS.len()],
-        unknown: Vec<&'t str>,
-    ) -> Result<Self, Misfit> {
-        let [index, time, process, kind, f, key, value, error] = fields;
+    #[inline(always)]
+    pub fn new(fields: &Fields<'t>, unknown: Vec<&'t str>) -> Result<Self, Misfit> {
+        let [index, time, process, kind, f, key, value, error] = *fields;
         let given = |field: Option<Datum<'t>>| field.filter(|value| !matches!(value, Datum::Nil));
         let missing = |field| Misfit::missing(field, &unknown);
         let who = match given(process).ok_or_else(|| missing("process"))? {

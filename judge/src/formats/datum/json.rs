@@ -1,70 +1,18 @@
 //! Scans JSON. What is wrong with a text is told by `serde_json`, which needs several times as long.
 
-use super::{DEPTH_MAX, Datum, FIELDS, Part, Scanner, Wrong};
+use super::{DEPTH_MAX, Part, Scanner, Wrong};
 use serde_json::{Number, Value};
 
 /// Up to this size each whole number is one fraction, and no other.
 const EXACT: f64 = (1u64 << 53) as f64;
 
-/// The values of known fields, but for one that is a list or a map: which that is, and its place on the tape.
-type Fields<'a> = ([Option<Datum<'a>>; FIELDS.len()], Option<(usize, u32)>);
-
-impl<'a> Scanner<'a, '_> {
+impl Scanner<'_, '_> {
     pub fn json(mut self) -> Result<usize, Wrong> {
         let scanned = self.value(0);
         match scanned.is_some() && self.peek().is_none() {
             true => Ok(self.at),
             false => Err(wrong(self.text)),
         }
-    }
-
-    /// `None`: it has other fields, or something unusual in them.
-    pub fn fields(mut self) -> Option<Fields<'a>> {
-        let mut fields = [None; FIELDS.len()];
-        let mut list = None;
-        let mut next = 0;
-        if self.take()? != b'{' {
-            return None;
-        }
-        loop {
-            if self.take()? != b'"' {
-                return None;
-            }
-            let rest = self.rest();
-            let is_it = |at: &usize| {
-                let behind = rest.strip_prefix(FIELDS[*at].as_bytes());
-                behind.is_some_and(|behind| behind.starts_with(b"\":"))
-            };
-            let at = (next..FIELDS.len()).chain(0..next).find(is_it)?;
-            self.at += FIELDS[at].len() + 2;
-            next = at + 1;
-            let value = match self.peek()? {
-                b'[' | b'{' if list.is_none() => {
-                    list = Some((at, self.tape.parts.len() as u32));
-                    self.value(1)?;
-                    Datum::Nil
-                }
-                _ => match self.scalar()? {
-                    Part::Nil => Datum::Nil,
-                    Part::Int(number) => Datum::Int(number),
-                    // One with escapes is found elsewhere.
-                    Part::Text(span) => {
-                        let text = span.start as usize - self.base..span.end as usize - self.base;
-                        Datum::Text(self.text.get(text)?)
-                    }
-                    _ => return None,
-                },
-            };
-            if fields[at].replace(value).is_some() {
-                return None;
-            }
-            match self.take()? {
-                b',' => {}
-                b'}' => break,
-                _ => return None,
-            }
-        }
-        self.peek().is_none().then_some((fields, list))
     }
 
     #[inline]
@@ -83,7 +31,7 @@ impl<'a> Scanner<'a, '_> {
         Some(byte)
     }
 
-    fn value(&mut self, depth: usize) -> Option<()> {
+    pub fn value(&mut self, depth: usize) -> Option<()> {
         if let open @ (b'[' | b'{') = self.peek()? {
             return self.items(open, depth);
         }

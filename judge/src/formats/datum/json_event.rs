@@ -1,0 +1,123 @@
+//! A shortcut for events in JSON that are written as most are: known fields, with numbers and texts without escapes. Of
+//! anything unusual, scanning the event as a whole tells more.
+
+use super::{Datum, Tape};
+use crate::formats::line::{FIELDS, Fields};
+
+impl Tape {
+    /// Fills in the fields of an event, if it is such a one. One value of another kind may go on the tape, which must be empty.
+    pub fn fields<'t>(&'t mut self, text: &'t str, fields: &mut Fields<'t>) -> Option<()> {
+        let mut rest = text.as_bytes().strip_prefix(b"{")?;
+        let mut on_tape = None;
+        loop {
+            let (field, behind) = name(rest.strip_prefix(b" ").unwrap_or(rest))?;
+            rest = behind.strip_prefix(b" ").unwrap_or(behind);
+            let at = text.len() - rest.len();
+            let (value, length) = match scalar(&text[at..]) {
+                Some(found) => found,
+                None if on_tape.replace(field).is_some() => return None,
+                None => {
+                    let mut scanner = self.scanner(&text[at..]);
+                    scanner.value(1)?;
+                    (Datum::Nil, scanner.at)
+                }
+            };
+            if fields[field].replace(value).is_some() {
+                return None;
+            }
+            match &rest[length..] {
+                [b',', behind @ ..] => rest = behind,
+                b"}" => break,
+                _ => return None,
+            }
+        }
+        if let Some(field) = on_tape {
+            fields[field] = self.values().next();
+        }
+        Some(())
+    }
+}
+
+/// Which of the [`FIELDS`] a text begins with, and what follows its colon.
+#[inline]
+fn name(text: &[u8]) -> Option<(usize, &[u8])> {
+    /// With a name that the compiler knows, this takes a few instructions.
+    #[inline]
+    fn named<const FIELD: usize>(text: &[u8]) -> Option<(usize, &[u8])> {
+        let behind = text.strip_prefix(FIELDS[FIELD].as_bytes())?;
+        Some((FIELD, behind.strip_prefix(b"\":")?))
+    }
+    let text = text.strip_prefix(b"\"")?;
+    match text.first()? {
+        b'i' => named::<0>(text),
+        b't' => named::<1>(text).or_else(|| named::<3>(text)),
+        b'p' => named::<2>(text),
+        b'f' => named::<4>(text),
+        b'k' => named::<5>(text),
+        b'v' => named::<6>(text),
+        _ => named::<7>(text),
+    }
+}
+
+/// The value that a text begins with, and its length. What follows it is for the caller to look at.
+#[inline]
+fn scalar(text: &str) -> Option<(Datum<'_>, usize)> {
+    match text.as_bytes() {
+        [b'"', rest @ ..] => {
+            let length = rest
+                .iter()
+                .position(|byte| matches!(byte, b'"' | b'\\' | 0..0x20))?;
+            (rest[length] == b'"').then(|| (Datum::Text(&text[1..1 + length]), length + 2))
+        }
+        [b'0', ..] => Some((Datum::Int(0), 1)),
+        digits @ [b'1'..=b'9', ..] => {
+            let (mut number, mut length) = (0u64, 0);
+            while let Some(digit @ b'0'..=b'9') = digits.get(length) {
+                number = number.wrapping_mul(10).wrapping_add((digit - b'0').into());
+                length += 1;
+            }
+            // So many digits have not wrapped around.
+            let number = i64::try_from(number).ok().filter(|_| length <= 19)?;
+            Some((Datum::Int(number), length))
+        }
+        bytes => bytes.starts_with(b"null").then_some((Datum::Nil, 4)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Notation;
+    use super::*;
+
+    #[test]
+    fn the_shortcut_gives_what_the_whole_scan_gives_or_nothing() {
+        let usual = [
+            "0",
+            "17",
+            "-3",
+            "9223372036854775807",
+            "9223372036854775808",
+            "18446744073709551617",
+            "null",
+            "true",
+            r#""ä""#,
+            r#""a\"b""#,
+            r#"[1,["\n"]]"#,
+        ];
+        let others = ["07", "7.0", "1e3", "nullx", "\"\t\"", "\"a", "", "1}", "[1"];
+        for (at, field) in FIELDS.iter().enumerate() {
+            for value in usual.iter().chain(&others) {
+                let text = format!("{{\"{field}\": {value}}}");
+                let [mut quick, mut whole] = [Notation::Json; 2].map(Tape::new);
+                let mut fields = Fields::default();
+                let is_taken = quick.fields(&text, &mut fields).is_some();
+                assert_eq!(is_taken, usual.contains(value), "{text}");
+                if is_taken {
+                    whole.scan(&text).unwrap();
+                    let expected = whole.values().next().unwrap().get(field).unwrap();
+                    assert_eq!(fields[at].unwrap().to_string(), expected.to_string());
+                }
+            }
+        }
+    }
+}
