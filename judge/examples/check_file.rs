@@ -1,0 +1,39 @@
+//! Judges a history file without the rest of `shakedown`:
+//!
+//! ```sh
+//! cargo run --release -p shakedown-judge --features formats --example check_file -- FILE MODEL
+//! ```
+
+use shakedown_judge::formats::{Options, check_sessions, read_path};
+use shakedown_judge::{Budget, Validity, check_all, checkers_for};
+use std::error::Error;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let [_, file, model] = &Vec::from_iter(std::env::args())[..] else {
+        return Err("expected a file and a model".into());
+    };
+    let (options, budget) = (Options::default(), Budget::default());
+    let (verdicts, truncated) = match check_sessions(file.as_ref(), options, model, budget) {
+        Some(judged) => (judged.verdicts, judged.truncated),
+        None => {
+            let history = read_path(file, options)?.history;
+            (
+                check_all(&history, &checkers_for(model)?, budget),
+                history.truncated,
+            )
+        }
+    };
+    for (name, verdict) in &verdicts {
+        println!("{name}: {} {}", verdict.valid, verdict.reason);
+    }
+    if truncated {
+        return Err("the file ends in the middle of an event".into());
+    }
+    match verdicts
+        .values()
+        .all(|verdict| verdict.valid == Validity::Valid)
+    {
+        true => Ok(()),
+        false => Err("the history is not proved valid".into()),
+    }
+}
