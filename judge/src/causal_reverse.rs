@@ -52,13 +52,11 @@ impl Checker for CausalReverse {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, |operations, meter| {
-            judge(operations, meter)
-        })
+        examine(history, budget, judge)
     }
 }
 
-fn judge<'a>(operations: &'a [Operation<'a>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let writes = Writes::of(operations);
     if let Some((key, operation)) = writes.again {
         return Ok(Verdict::unknown(format!(

@@ -47,13 +47,11 @@ impl Checker for Kafka {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, |operations, meter| {
-            judge(operations, meter)
-        })
+        examine(history, budget, judge)
     }
 }
 
-fn judge<'a>(operations: &'a [Operation<'a>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let mut logs: BTreeMap<&Key, Log<'_>> = BTreeMap::new();
     for operation in operations {
         match operation.op() {

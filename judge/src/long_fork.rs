@@ -45,13 +45,11 @@ impl Checker for LongFork {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, |operations, meter| {
-            judge(operations, meter)
-        })
+        examine(history, budget, judge)
     }
 }
 
-fn judge<'a>(operations: &'a [Operation<'a>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let mut writers = Writers::new();
     for operation in operations.iter().filter(|o| o.failure().is_none()) {
         for (key, _) in written(operation.op()) {

@@ -295,10 +295,7 @@ fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Set<'a>> {
 impl<'a> Set<'a> {
     fn add(&mut self, value: i64, operation: &'a Operation<'a>) {
         let failed = operation.failure().is_some();
-        let acknowledged = operation
-            .completed_at
-            .filter(|_| operation.is_ok())
-            .map(|at| (at, operation));
+        let acknowledged = operation.succeeded_at().map(|at| (at, operation));
         match self.elements.place(value) {
             Some(place) => {
                 let element = &mut self.elements.all[place];

@@ -256,10 +256,6 @@ impl Checker for Transfers {
         }
     }
 
-    fn compares_processes_in_time(&self) -> bool {
-        true
-    }
-
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
             self.judge(operations, meter)

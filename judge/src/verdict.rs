@@ -127,28 +127,24 @@ impl fmt::Display for Validity {
 }
 
 impl Verdict {
-    pub fn valid() -> Self {
+    fn new(valid: Validity, reason: String) -> Self {
         Self {
-            valid: Validity::Valid,
-            reason: String::new(),
+            valid,
+            reason,
             details: Default::default(),
         }
+    }
+
+    pub fn valid() -> Self {
+        Self::new(Validity::Valid, String::new())
     }
 
     pub fn unknown(reason: impl Into<String>) -> Self {
-        Self {
-            valid: Validity::Unknown,
-            reason: reason.into(),
-            details: Default::default(),
-        }
+        Self::new(Validity::Unknown, reason.into())
     }
 
     pub fn invalid(reason: impl Into<String>) -> Self {
-        Self {
-            valid: Validity::Invalid,
-            reason: reason.into(),
-            details: Default::default(),
-        }
+        Self::new(Validity::Invalid, reason.into())
     }
 
     /// Shortens texts of users wherever they stand in it: a value may have megabytes. The history has all of it.

@@ -57,13 +57,11 @@ impl Checker for Causal {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, |operations, meter| {
-            judge(operations, meter)
-        })
+        examine(history, budget, judge)
     }
 }
 
-fn judge<'a>(operations: &'a [Operation<'a>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let links = match Links::find(operations, meter)? {
         Ok(links) => links,
         Err(ambiguous) => return Ok(Verdict::unknown(ambiguous)),

@@ -87,7 +87,7 @@ impl<'a> Undone<'a> {
 
     /// Who begins after this position can meet nothing that the operation has left.
     pub fn next_after(&self, operation: &Operation<'_>, trace: &Trace<'a>) -> usize {
-        let end = operation.completed_at.filter(|_| operation.is_ok());
+        let end = operation.succeeded_at();
         let moments = self.moments(trace);
         let later = end.map(|end| moments.partition_point(|(_, begin)| *begin <= end));
         let next = later.and_then(|later| moments.get(later));

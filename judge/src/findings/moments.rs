@@ -28,8 +28,7 @@ pub(crate) fn moments(operations: &[Operation<'_>]) -> Vec<Moment> {
 /// Where in the history operations succeeded, in that order, and their places among the operations.
 pub(crate) fn completions(operations: &[Operation<'_>]) -> Vec<(usize, usize)> {
     let done = operations.iter().enumerate();
-    let done = done.filter(|(_, operation)| operation.is_ok());
-    let done = done.filter_map(|(at, operation)| Some((operation.completed_at?, at)));
+    let done = done.filter_map(|(at, operation)| Some((operation.succeeded_at()?, at)));
     let mut done: Vec<(usize, usize)> = done.collect();
     done.sort_unstable();
     done

@@ -27,11 +27,17 @@ pub(super) struct Sightings {
 
 impl Sightings {
     /// Counts an anomaly, and describes it unless there are many of its name.
-    pub fn add(&mut self, name: Name, describe: impl FnOnce() -> Anomaly) {
+    pub fn add(
+        &mut self,
+        name: Name,
+        all: &Transactions<'_>,
+        concerned: &[TxnId],
+        why: impl FnOnce() -> String,
+    ) {
         let count = self.counts.entry(name).or_default();
         *count += 1;
         if *count <= SHOWN_PER_NAME as u64 {
-            self.shown.push(describe());
+            self.shown.push(all.anomaly(name, concerned, why()));
         }
     }
 }

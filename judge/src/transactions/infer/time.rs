@@ -128,11 +128,7 @@ pub(in super::super) fn completions(
     some: impl Iterator<Item = TxnId>,
 ) -> Vec<(usize, TxnId)> {
     let mut completions: Vec<(usize, TxnId)> = some
-        .filter_map(|id| {
-            let operation = &transactions.get(id).operation;
-            let completed_at = operation.completed_at.filter(|_| operation.is_ok())?;
-            Some((completed_at, id))
-        })
+        .filter_map(|id| Some((transactions.get(id).operation.succeeded_at()?, id)))
         .collect();
     completions.sort_unstable();
     completions

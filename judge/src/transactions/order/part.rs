@@ -216,7 +216,7 @@ impl Part {
                     why: Why::Given(PROCESS),
                 });
             }
-            if by_time && let Some(at) = operation.completed_at.filter(|_| operation.is_ok()) {
+            if by_time && let Some(at) = operation.succeeded_at() {
                 ended.push((at, member));
             }
         }

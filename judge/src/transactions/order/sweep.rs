@@ -70,7 +70,7 @@ pub(super) fn sweep(
     }
     for id in transactions.ids() {
         let operation = &transactions.get(id).operation;
-        if let Some(completed_at) = operation.completed_at.filter(|_| operation.is_ok()) {
+        if let Some(completed_at) = operation.succeeded_at() {
             due[id.at()] = position(completed_at);
         }
     }

@@ -5,13 +5,13 @@
 //! these. Appends behind the certain order have no known order among each other, but come after all of
 //! it, and after everybody who read no more than it.
 
-use super::super::super::graph::{Builder, Kinds, RW, WR, WW};
-use super::super::super::intern::{Action, KeyId, TransactionStatus, Transactions, TxnId};
-use super::super::super::order::{self, Versions};
-use super::super::super::witness::Shortened;
 use super::super::Evidence;
 use super::{Append, Lists, reads};
 use crate::meter::{Exhausted, Meter};
+use crate::transactions::graph::{Builder, Kinds, RW, WR, WW};
+use crate::transactions::intern::{Action, KeyId, TransactionStatus, Transactions, TxnId};
+use crate::transactions::order::{self, Versions};
+use crate::transactions::witness::Shortened;
 
 /// Those who come before everything behind a list's certain order.
 type Source = (KeyId, TxnId, Kinds);

@@ -1,11 +1,11 @@
 //! Anomalies of lists that show without a cycle.
 
-use super::super::super::anomalies::Name;
-use super::super::super::intern::{Action, KeyId, TransactionStatus, TxnId};
-use super::super::super::witness::Shortened;
 use super::super::Sightings;
 use super::{Append, List, Lists, NOWHERE, reads};
 use crate::meter::{Exhausted, Meter};
+use crate::transactions::anomalies::Name;
+use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId};
+use crate::transactions::witness::Shortened;
 
 /// What one transaction did with a list so far.
 struct Slot<'a> {
@@ -101,13 +101,12 @@ impl<'a> Lists<'_, 'a> {
             let mut sorted = read.to_vec();
             sorted.sort_unstable();
             if let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-                sightings.add(Name::DuplicateElements, || {
-                    let why = format!(
+                sightings.add(Name::DuplicateElements, transactions, &[reader], || {
+                    format!(
                         "{} read {} more than once in {name}, where it was appended at most once",
                         who(),
                         twice[0]
-                    );
-                    transactions.anomaly(Name::DuplicateElements, &[reader], why)
+                    )
                 });
             }
             for value in read {
@@ -119,20 +118,18 @@ impl<'a> Lists<'_, 'a> {
             }
         }
         if let Some(value) = garbage {
-            sightings.add(Name::GarbageRead, || {
-                let why = format!("{} read {value} in {name}, which nobody appended", who());
-                transactions.anomaly(Name::GarbageRead, &[reader], why)
+            sightings.add(Name::GarbageRead, transactions, &[reader], || {
+                format!("{} read {value} in {name}, which nobody appended", who())
             });
         }
         if let Some(append) = aborted.and_then(|value| self.find(key, *value)) {
-            sightings.add(Name::G1a, || {
+            sightings.add(Name::G1a, transactions, &[reader, append.writer], || {
                 let writer = transactions.name(append.writer);
-                let why = format!(
+                format!(
                     "{} read {} in {name}, which {writer} appended, but {writer} failed",
                     who(),
                     append.value
-                );
-                transactions.anomaly(Name::G1a, &[reader, append.writer], why)
+                )
             });
         }
         Ok(())
@@ -148,15 +145,13 @@ impl<'a> Lists<'_, 'a> {
             return;
         };
         if append.is_intermediate {
-            sightings.add(Name::G1b, || {
+            sightings.add(Name::G1b, transactions, &[reader, append.writer], || {
                 let (who, writer) = (transactions.name(reader), transactions.name(append.writer));
-                let why = format!(
+                format!(
                     "{who} read {} as the last that {writer} had appended to {}, but {writer} appended more",
                     append.value,
                     transactions.keys[key.at()]
-                );
-                transactions.anomaly(Name::G1b, &[reader, append.writer], why)
-            });
+                )});
         }
     }
 
@@ -181,18 +176,15 @@ impl<'a> Lists<'_, 'a> {
                 continue;
             };
             if self.is_aborted(before) && transactions.happened(after.writer) {
-                sightings.add(Name::DirtyUpdate, || {
+                sightings.add(Name::DirtyUpdate, transactions, &[after.writer, before.writer], || {
                     let failed = transactions.name(before.writer);
-                    let why = format!(
+                    format!(
                         "{} appended {} to {} behind {}, which {failed} appended, but {failed} failed",
                         transactions.name(after.writer),
                         after.value,
                         transactions.keys[key.at()],
                         before.value
-                    );
-                    let concerned = [after.writer, before.writer];
-                    transactions.anomaly(Name::DirtyUpdate, &concerned, why)
-                });
+                    )});
             }
         }
         Ok(())
@@ -235,22 +227,17 @@ impl<'a> Lists<'_, 'a> {
                     let name = transactions.keys[step.key.at()];
                     if let Some(value) = future {
                         slot.is_broken = true;
-                        sightings.add(Name::FutureRead, || {
+                        sightings.add(Name::FutureRead, transactions, &[id], || {
                             let who = transactions.name(id);
-                            let why = format!(
-                                "{who} read {value} in {name} before it appended it itself"
-                            );
-                            transactions.anomaly(Name::FutureRead, &[id], why)
+                            format!("{who} read {value} in {name} before it appended it itself")
                         });
                     } else if !slot.allows(list) && !slot.is_broken {
                         slot.is_broken = true;
-                        sightings.add(Name::Internal, || {
-                            let why = format!(
+                        sightings.add(Name::Internal, transactions, &[id], || {
+                            format!(
                                 "{} read {name} in contradiction to what it had read of it and appended to it before",
                                 transactions.name(id)
-                            );
-                            transactions.anomaly(Name::Internal, &[id], why)
-                        });
+                            )});
                     }
                     if !slot.wrote && slot.base.is_none() {
                         slot.base = Some(list);
@@ -295,15 +282,14 @@ impl<'a> Lists<'_, 'a> {
         for rivals in renewals.chunk_by(same).filter(|rivals| rivals.len() > 1) {
             let (key, length, first) = rivals[0];
             let second = rivals[1].2;
-            sightings.add(Name::LostUpdate, || {
-                let why = format!(
+            sightings.add(Name::LostUpdate, transactions, &[first, second], || {
+                format!(
                     "{} and {} both read {} as {} and appended to it",
                     transactions.name(first),
                     transactions.name(second),
                     transactions.keys[key.at()],
                     Shortened(&self.list(key).longest[..length as usize])
-                );
-                transactions.anomaly(Name::LostUpdate, &[first, second], why)
+                )
             });
         }
     }

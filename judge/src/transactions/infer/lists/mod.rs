@@ -253,7 +253,7 @@ impl<'a> Index<'a> {
                     seen_elsewhere.push(self.appends[*append as usize].writer);
                 }
             }
-            sightings.add(Name::IncompatibleOrder, || {
+            sightings.add(Name::IncompatibleOrder, transactions, &[reader, list.longest_reader], || {
                 let name = transactions.keys[key.at()];
                 let why = format!(
                     "{} read {name} as {} and {} read it as {}: neither is the beginning of the other",
@@ -267,9 +267,7 @@ impl<'a> Index<'a> {
                 } else {
                     String::new()
                 };
-                let concerned = [reader, list.longest_reader];
-                transactions.anomaly(Name::IncompatibleOrder, &concerned, why + &from)
-            });
+                                why + &from});
         }
         for id in seen_elsewhere {
             transactions.observe(id);

@@ -1,12 +1,12 @@
 //! The dependencies that registers show: see [the module](super) for what is known of their versions.
 
-use super::super::super::graph::{Builder, Kinds, LATE_RW, Node, RW, VIA, WR};
-use super::super::super::intern::{Action, KeyId, Transactions, TxnId};
-use super::super::super::order::{self, Versions};
 use super::super::Evidence;
 use super::{Registers, Version};
 use crate::Value;
 use crate::meter::{Exhausted, Meter};
+use crate::transactions::graph::{Builder, Kinds, LATE_RW, Node, RW, VIA, WR};
+use crate::transactions::intern::{Action, KeyId, Transactions, TxnId};
+use crate::transactions::order::{self, Versions};
 
 /// Somebody who read a version.
 type Reading = (KeyId, Version, TxnId);
@@ -133,7 +133,7 @@ impl Evidence for Registers<'_, '_> {
                 Version::Written(_) if kind == LATE_RW => {
                     let old = self.written(version)?;
                     let operation = &transactions.get(old.writer).operation;
-                    let completed = operation.completed_at.filter(|_| operation.is_ok())?;
+                    let completed = operation.succeeded_at()?;
                     (completed < transactions.get(to).operation.invoked_at).then(|| {
                         format!(
                             "{first} read {} in {name}, and {second} wrote {new} there after {}, which wrote {0}, was completed",
@@ -223,7 +223,7 @@ impl<'a> Registers<'_, 'a> {
                     continue;
                 };
                 let written = &self.transactions.get(write.writer).operation;
-                let Some(completed_at) = written.completed_at.filter(|_| written.is_ok()) else {
+                let Some(completed_at) = written.succeeded_at() else {
                     continue;
                 };
                 let operation = |at: usize| &self.transactions.get(writers[at].1).operation;
@@ -249,7 +249,7 @@ impl<'a> Registers<'_, 'a> {
                         break;
                     }
                     graph.edge(reader.0, writers[at].1.0, LATE_RW);
-                    let completed_at = operation(at).completed_at.filter(|_| operation(at).is_ok());
+                    let completed_at = operation(at).succeeded_at();
                     completed_first = completed_first.min(completed_at.unwrap_or(usize::MAX));
                 }
             }

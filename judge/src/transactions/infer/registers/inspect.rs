@@ -1,11 +1,11 @@
 //! Anomalies of registers that show without a cycle.
 
-use super::super::super::anomalies::Name;
-use super::super::super::intern::{Action, KeyId, TransactionStatus, TxnId, TxnStep};
 use super::super::Sightings;
 use super::{Registers, Version};
 use crate::Value;
 use crate::meter::{Exhausted, Meter};
+use crate::transactions::anomalies::Name;
+use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId, TxnStep};
 
 /// What one transaction last read of a register or wrote to it.
 struct Slot<'a> {
@@ -71,13 +71,12 @@ impl<'a> Registers<'_, 'a> {
                     && matches!(version, Version::Written(write) if self.write(write).writer == id)
                     && steps[at + 1..].iter().any(is_this_write);
                 if is_future {
-                    sightings.add(Name::FutureRead, || {
-                        let why = format!(
+                    sightings.add(Name::FutureRead, transactions, &[id], || {
+                        format!(
                             "{} read {value} in {} before it wrote it itself",
                             transactions.name(id),
                             transactions.keys[step.key.at()]
-                        );
-                        transactions.anomaly(Name::FutureRead, &[id], why)
+                        )
                     });
                 }
                 self.inspect_read(id, step.key, value, version, sightings);
@@ -94,13 +93,12 @@ impl<'a> Registers<'_, 'a> {
             let holds = std::mem::replace(&mut slot.holds, value);
             if is_read && holds != value && !is_future && !slot.is_broken {
                 slot.is_broken = true;
-                sightings.add(Name::Internal, || {
-                    let why = format!(
+                sightings.add(Name::Internal, transactions, &[id], || {
+                    format!(
                         "{} read {value} in {}, where it had last read or written {holds}",
                         transactions.name(id),
                         transactions.keys[step.key.at()]
-                    );
-                    transactions.anomaly(Name::Internal, &[id], why)
+                    )
                 });
             }
         }
@@ -120,9 +118,8 @@ impl<'a> Registers<'_, 'a> {
         let write = match version {
             Version::Initial | Version::Unknown => return,
             Version::Garbage => {
-                return sightings.add(Name::GarbageRead, || {
-                    let why = format!("{} read {value} in {name}, which nobody wrote", who());
-                    transactions.anomaly(Name::GarbageRead, &[reader], why)
+                return sightings.add(Name::GarbageRead, transactions, &[reader], || {
+                    format!("{} read {value} in {name}, which nobody wrote", who())
                 });
             }
             Version::Written(write) => self.write(write),
@@ -130,23 +127,20 @@ impl<'a> Registers<'_, 'a> {
         let concerned = [reader, write.writer];
         let writer = || transactions.name(write.writer);
         if transactions.get(write.writer).fate == TransactionStatus::Aborted {
-            sightings.add(Name::G1a, || {
+            sightings.add(Name::G1a, transactions, &concerned, || {
                 let writer = writer();
-                let why = format!(
+                format!(
                     "{} read {value} in {name}, which {writer} wrote, but {writer} failed",
                     who()
-                );
-                transactions.anomaly(Name::G1a, &concerned, why)
+                )
             });
         } else if write.is_intermediate && write.writer != reader {
-            sightings.add(Name::G1b, || {
+            sightings.add(Name::G1b, transactions, &concerned, || {
                 let writer = writer();
-                let why = format!(
+                format!(
                     "{} read {value} in {name}, which {writer} wrote, but {writer} overwrote it at once",
                     who()
-                );
-                transactions.anomaly(Name::G1b, &concerned, why)
-            });
+                )});
         }
     }
 
@@ -159,15 +153,14 @@ impl<'a> Registers<'_, 'a> {
         if transactions.get(write.writer).fate != TransactionStatus::Aborted {
             return;
         }
-        sightings.add(Name::DirtyUpdate, || {
+        sightings.add(Name::DirtyUpdate, transactions, &[id, write.writer], || {
             let failed = transactions.name(write.writer);
-            let why = format!(
+            format!(
                 "{} wrote {} upon {}, which {failed} wrote, but {failed} failed",
                 transactions.name(id),
                 transactions.keys[key.at()],
                 write.value
-            );
-            transactions.anomaly(Name::DirtyUpdate, &[id, write.writer], why)
+            )
         });
     }
 
@@ -183,14 +176,13 @@ impl<'a> Registers<'_, 'a> {
             Version::Written(write) => self.write(write).value,
             _ => &Value::Nil,
         };
-        sightings.add(Name::LostUpdate, || {
-            let why = format!(
+        sightings.add(Name::LostUpdate, transactions, &rivals, || {
+            format!(
                 "{} and {} both read {value} in {} and wrote it anew",
                 transactions.name(rivals[0]),
                 transactions.name(rivals[1]),
                 transactions.keys[key.at()]
-            );
-            transactions.anomaly(Name::LostUpdate, &rivals, why)
+            )
         });
     }
 }
