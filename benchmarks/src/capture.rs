@@ -2,7 +2,7 @@
 
 use super::Common;
 use super::engine::Engine;
-use super::report::{Report, Samples, named};
+use super::report::{Report, named};
 use anyhow::Result;
 use clap::Args;
 use hdrhistogram::Histogram;
@@ -31,7 +31,6 @@ impl Capture {
             "captures": self.captures, "writes between": self.writes, "value bytes": self.value_bytes,
         };
         let mut report = Report::new("capture", facts);
-        let (mut p99s, mut longest) = (Samples::default(), Samples::default());
         for &mib in &self.mib {
             let mut engine = Engine::filled(mib, self.value_bytes);
             let (mut pauses, mut writes) = (Histogram::new(3)?, Histogram::new(3)?);
@@ -53,20 +52,17 @@ impl Capture {
                 drop(std::mem::replace(&mut held, capture));
             }
             let us = |ns: u64| ns as f64 / 1e3;
-            let (p99, max) = (us(pauses.value_at_quantile(0.99)), us(pauses.max()));
             report.run(named! {
                 "MiB": mib,
                 "pages": engine.machine.counters().pages,
                 "p50 us": us(pauses.value_at_quantile(0.5)),
-                "p99 us": p99,
-                "max us": max,
+                "p99 us": us(pauses.value_at_quantile(0.99)),
+                "max us": us(pauses.max()),
                 "write p99 us": us(writes.value_at_quantile(0.99)),
             });
-            p99s.push(p99);
-            longest.push(max);
         }
-        report.result("p99 us, over the sizes", p99s);
-        report.result("longest us, over the sizes", longest);
+        report.summarize("p99 us, over the sizes", "p99 us");
+        report.summarize("longest us, over the sizes", "max us");
         report.note("a write right after a capture copies the page it changes: see its p99");
         Ok(report)
     }

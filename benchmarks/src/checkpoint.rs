@@ -6,9 +6,9 @@
 
 use super::client::Protocol;
 use super::load::{Keys, Load, Phase};
-use super::report::{Named, Report, Samples, named};
+use super::report::{Named, Report, named};
 use super::scratch::{Scratch, copy_dir, settle};
-use super::server::{self, Server, Strata};
+use super::server::{self, Server};
 use super::state::State;
 use super::{Common, usage};
 use anyhow::{Context, Result};
@@ -17,8 +17,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const WARM_UP: Duration = Duration::from_secs(1);
-/// To load the state, or to write it.
-const LIMIT: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Args)]
 pub struct Checkpoint {
@@ -66,14 +64,6 @@ struct System {
     args: Vec<String>,
 }
 
-/// What one run showed.
-struct Outcome {
-    without: (Phase, Phase),
-    during: Phase,
-    bytes: u64,
-    pause_us: Option<f64>,
-}
-
 impl Checkpoint {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
         let state = State::of_mib(self.state_mib, self.value_bytes);
@@ -93,29 +83,25 @@ impl Checkpoint {
         for system in &systems {
             settle(&system.base)?;
         }
-        let mut retained = vec![Samples::default(); systems.len()];
-        let mut lost = vec![Samples::default(); systems.len()];
-        let mut rates = vec![Samples::default(); systems.len()];
         for run in 1..=self.repeats {
-            for (at, system) in systems.iter().enumerate() {
+            for system in &systems {
                 let dir = scratch.dir(&format!("{}-{run}", system.name))?;
                 copy_dir(&system.base, &dir)?;
                 settle(&dir)?;
                 let mut server = self.server(system, &dir)?;
-                let outcome = self.measure(&state, &mut server).await?;
+                let figures = self.measure(&state, &mut server).await?;
                 drop(server);
                 std::fs::remove_dir_all(&dir)?;
-                rates[at].push(outcome.puts_per_s_without());
-                retained[at].push(outcome.retained_percent());
-                lost[at].push(outcome.lost_s());
-                report.run(outcome.row(&system.name, run));
+                report.run([named! { "system": system.name, "run": run }, figures].concat());
             }
         }
         for (at, system) in systems.iter().enumerate() {
-            report.result(format!("{} puts/s without", system.name), rates[at].clone());
-            report.result(format!("{} retained %", system.name), retained[at].clone());
-            report.result(format!("{} lost s", system.name), lost[at].clone());
+            for figure in ["puts/s without", "retained %", "lost s"] {
+                let samples = report.by_system(figure, systems.len()).remove(at);
+                report.result(format!("{} {figure}", system.name), samples);
+            }
         }
+        let retained = report.by_system("retained %", systems.len());
         for (at, system) in systems.iter().enumerate().skip(1) {
             let what = format!("retained, {} over {}", systems[0].name, system.name);
             report.result(what, retained[0].over(&retained[at]));
@@ -150,7 +136,11 @@ impl Checkpoint {
         let shards = state.shard_args(self.shards);
         match self.shards {
             1 => state.store(&base.join("n1"), state.keys, 1)?,
-            _ => fill_shards(&base, state, &shards).await?,
+            // Of several shards no folder can be made without a server.
+            _ => {
+                let args: Vec<&str> = shards.iter().map(String::as_str).collect();
+                fill(server::lone(&base, "never", &args)?, state).await?;
+            }
         }
         let strata = self.capture.iter().map(|capture| System {
             name: match capture.as_str() {
@@ -169,7 +159,8 @@ impl Checkpoint {
             report.fact("redis", version);
             report.fact("appendfsync", appendfsync);
             let base = scratch.dir("base-redis")?;
-            fill_redis(&base, state).await?;
+            let unsynced = ["--appendonly", "yes", "--appendfsync", "no"];
+            fill(server::redis(&base, &unsynced)?, state).await?;
             let args = ["--appendonly", "yes", "--appendfsync", appendfsync];
             systems.push(System {
                 name: "redis".into(),
@@ -185,17 +176,12 @@ impl Checkpoint {
         let args: Vec<&str> = system.args.iter().map(String::as_str).collect();
         match system.protocol {
             Protocol::Redis => server::redis(dir, &args),
-            _ => Strata::lone(dir, &self.sync, &args),
+            _ => server::lone(dir, &self.sync, &args),
         }
     }
 
-    async fn measure(&self, state: &State, server: &mut Server) -> Result<Outcome> {
-        server.start()?;
-        server
-            .until_read(LIMIT, async |client| {
-                state.check_last(client, self.shards).await
-            })
-            .await?;
+    async fn measure(&self, state: &State, server: &mut Server) -> Result<Named> {
+        server.restart(state, self.shards).await?;
         let load = Load {
             protocol: server.protocol,
             addrs: vec![server.addr],
@@ -213,7 +199,7 @@ impl Checkpoint {
         let (bytes, pause_us) = match server.protocol {
             Protocol::Redis => save_redis(server).await?,
             _ => {
-                server.checkpoint(LIMIT).await?;
+                server.checkpoint().await?;
                 let shards = server.shards().await?;
                 let checkpoints = || shards.iter().map(|shard| &shard.checkpoint);
                 let pauses = checkpoints().map(|checkpoint| checkpoint.last_pause_us);
@@ -228,81 +214,39 @@ impl Checkpoint {
         let Ok([_, before, during, after]) = phases else {
             unreachable!("four phases were announced and begun");
         };
-        Ok(Outcome {
-            without: (before, after),
-            during,
-            bytes,
-            pause_us,
+        let without_s = (before.elapsed + after.elapsed).as_secs_f64();
+        let without = (before.puts() + after.puts()) as f64 / without_s;
+        let retained = during.puts_per_s() / without;
+        Ok(named! {
+            "puts/s without": without,
+            "puts/s during": during.puts_per_s(),
+            "retained %": 100.0 * retained,
+            "p99 ms without": before.quantile_ms(0.99).max(after.quantile_ms(0.99)),
+            "p99 ms during": during.quantile_ms(0.99),
+            "max ms during": during.max_ms(),
+            "during s": during.elapsed.as_secs_f64(),
+            // Undisturbed writing that the checkpoint cost: a short halt against a long slowness.
+            "lost s": during.elapsed.as_secs_f64() * (1.0 - retained),
+            "MiB written": bytes >> 20,
+            "pause us": pause_us,
+            "refused": before.refused + during.refused + after.refused,
         })
     }
 }
 
-impl Outcome {
-    fn puts_per_s_without(&self) -> f64 {
-        let (before, after) = &self.without;
-        let elapsed = before.elapsed + after.elapsed;
-        (before.puts() + after.puts()) as f64 / elapsed.as_secs_f64()
-    }
-
-    fn retained_percent(&self) -> f64 {
-        100.0 * self.during.puts_per_s() / self.puts_per_s_without()
-    }
-
-    /// Undisturbed writing that the checkpoint cost, in seconds: a short halt against a long slowness.
-    fn lost_s(&self) -> f64 {
-        self.during.elapsed.as_secs_f64() * (1.0 - self.retained_percent() / 100.0)
-    }
-
-    fn row(&self, name: &str, run: u64) -> Named {
-        let (before, after) = &self.without;
-        named! {
-            "system": name,
-            "run": run,
-            "puts/s without": self.puts_per_s_without(),
-            "puts/s during": self.during.puts_per_s(),
-            "retained %": self.retained_percent(),
-            "p99 ms without": before.quantile_ms(0.99).max(after.quantile_ms(0.99)),
-            "p99 ms during": self.during.quantile_ms(0.99),
-            "max ms during": self.during.max_ms(),
-            "during s": self.during.elapsed.as_secs_f64(),
-            "lost s": self.lost_s(),
-            "MiB written": self.bytes >> 20,
-            "pause us": self.pause_us,
-            "refused": before.refused + self.during.refused + after.refused,
-        }
-    }
-}
-
-/// Of several shards no folder can be made without a server.
-async fn fill_shards(dir: &Path, state: &State, shards: &[String]) -> Result<()> {
-    let args: Vec<&str> = shards.iter().map(String::as_str).collect();
-    let mut server = Strata::lone(dir, "never", &args)?;
-    server.start()?;
-    server.until_writable(server::READY).await?;
-    state
-        .fill(server.protocol, server.addr, 0, state.keys)
-        .await?;
-    server.checkpoint(LIMIT).await?;
-    server.stop().await
-}
-
-/// The whole state in the base of an append-only file.
-async fn fill_redis(dir: &Path, state: &State) -> Result<()> {
-    let args = ["--appendonly", "yes", "--appendfsync", "no"];
-    let mut server = server::redis(dir, &args)?;
-    server.start()?;
-    server.until_writable(server::READY).await?;
-    let protocol = Protocol::Redis;
-    state.fill(protocol, server.addr, 0, state.keys).await?;
-    server.rewrite_redis(LIMIT).await?;
+/// Leaves the whole state in a checkpoint, or in the base of an append-only file.
+async fn fill(mut server: Server, state: &State) -> Result<()> {
+    server.start(server::READY).await?;
+    state.fill(&server, 0, state.keys).await?;
+    server.checkpoint().await?;
     server.stop().await
 }
 
 /// Bytes of the image and the time of the fork.
 async fn save_redis(server: &Server) -> Result<(u64, Option<f64>)> {
-    let mut connection = server.redis().await?;
+    let mut connection = server.connect().await?;
     let (busy, status) = (["rdb_bgsave_in_progress"], "rdb_last_bgsave_status");
-    connection.finish("BGSAVE", &busy, status, LIMIT).await?;
+    connection.finish("BGSAVE", &busy, status).await?;
     let image = server.data.join("dump.rdb");
     let image = std::fs::metadata(&image).with_context(|| image.display().to_string())?;
     let fork = connection.info("latest_fork_usec").await?;

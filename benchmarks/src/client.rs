@@ -1,11 +1,12 @@
 //! One client of any of the systems: opens, puts, gets.
 
-use super::{http, resp, unexpected};
+use super::{resp, unexpected};
 use anyhow::{Context, Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -20,21 +21,21 @@ pub enum Protocol {
 }
 
 pub enum Client {
-    Strata(http::Connection),
-    EtcdJson(http::Connection),
+    Strata(Connection),
+    EtcdJson(Connection),
     #[cfg(feature = "etcd-grpc")]
     EtcdGrpc(super::grpc::Connection),
-    Redis(resp::Connection),
+    Redis(Connection),
 }
 
 impl Client {
     pub async fn open(protocol: Protocol, addr: SocketAddr) -> Result<Self> {
         Ok(match protocol {
-            Protocol::Strata => Client::Strata(http::Connection::open(addr).await?),
-            Protocol::EtcdJson => Client::EtcdJson(http::Connection::open(addr).await?),
+            Protocol::Strata => Client::Strata(Connection::open(addr).await?),
+            Protocol::EtcdJson => Client::EtcdJson(Connection::open(addr).await?),
             #[cfg(feature = "etcd-grpc")]
             Protocol::EtcdGrpc => Client::EtcdGrpc(super::grpc::Connection::open(addr).await?),
-            Protocol::Redis => Client::Redis(resp::Connection::open(addr).await?),
+            Protocol::Redis => Client::Redis(Connection::open(addr).await?),
         })
     }
 
@@ -90,6 +91,24 @@ impl Client {
             },
             _ => Err(unexpected("etcd is only written to here")),
         }
+    }
+}
+
+/// One that is kept, for [`super::http`] or [`resp`].
+pub struct Connection {
+    pub addr: SocketAddr,
+    pub stream: BufReader<TcpStream>,
+    /// What is to be sent next; kept for its memory.
+    pub request: Vec<u8>,
+}
+
+impl Connection {
+    pub async fn open(addr: SocketAddr) -> Result<Self> {
+        Ok(Self {
+            addr,
+            stream: BufReader::new(connect(addr).await?),
+            request: Vec::new(),
+        })
     }
 }
 

@@ -103,14 +103,8 @@ const KEY_BYTES: u64 = 16;
 /// An empty folder for checkpoints.
 pub fn checkpoints(dir: &Path, mode: Mode) -> Result<Checkpoints> {
     let disk = Arc::new(RealDisk::open(dir)?);
-    Ok(Checkpoints::open(disk, 1, policy(mode))?)
-}
-
-pub fn policy(mode: Mode) -> Policy {
-    Policy {
-        mode,
-        keep: Keep::default(),
-    }
+    let keep = Keep::default();
+    Ok(Checkpoints::open(disk, 1, Policy { mode, keep })?)
 }
 
 pub fn meta(index: Index, members: impl IntoIterator<Item = ServerId>) -> SnapshotMeta {

@@ -8,14 +8,13 @@
 use super::client::{Client, Protocol};
 use super::report::{Report, Samples, named};
 use super::scratch::{Scratch, copy_dir, settle as sync_all};
-use super::server::{self, READY, Server, Strata};
+use super::server::{self, Cluster, READY, Server};
 use super::state::State;
-use super::{Common, http, until, usage};
+use super::{Common, until, usage};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use strata::shards::Layout;
@@ -82,10 +81,9 @@ impl Failover {
             report.fact("etcd", server::etcd_version()?);
             systems.push((Protocol::EtcdJson, "etcd"));
         }
-        let mut times = vec![Samples::default(); systems.len()];
         let mut random = rand_pcg::Pcg64Mcg::seed_from_u64(std::process::id().into());
         for run in 1..=self.repeats {
-            for (at, &(protocol, name)) in systems.iter().enumerate() {
+            for &(protocol, name) in &systems {
                 let dir = scratch.dir(&format!("{name}-{run}"))?;
                 // The kill falls anywhere between two heartbeats.
                 let settle = Duration::from_millis(1_000 + random.random_range(0..200));
@@ -96,15 +94,15 @@ impl Failover {
                     }
                     sync_all(&dir)?;
                 }
-                let (ms, by) = round(protocol, &mut servers, settle, &begins).await?;
+                let (ms, by) = round(&mut servers, settle, &begins).await?;
                 drop(servers);
                 std::fs::remove_dir_all(&dir)?;
-                times[at].push(ms);
                 report.run(
                     named! { "system": name, "run": run, "ms to the first write": ms, "by": by },
                 );
             }
         }
+        let times = report.by_system("ms to the first write", systems.len());
         for (at, (_, name)) in systems.iter().enumerate() {
             report.result(format!("{name} ms"), times[at].clone());
         }
@@ -134,31 +132,25 @@ impl Failover {
     }
 
     fn servers(&self, protocol: Protocol, dir: &std::path::Path) -> Result<Vec<Server>> {
-        if protocol != Protocol::Strata {
-            return server::etcd(dir, NODES, self.heartbeat_ms, self.election_ms, protocol);
-        }
         let shards = self.shards.to_string();
-        let settings = Strata {
+        let cluster = Cluster {
+            protocol,
             sync: "always",
             heartbeat_ms: self.heartbeat_ms,
             election_ms: self.election_ms,
             more: &["--shards", &shards],
         };
-        settings.servers(dir, NODES)
+        cluster.servers(dir, NODES)
     }
 }
 
 async fn round(
-    protocol: Protocol,
     servers: &mut [Server],
     settle: Duration,
     begins: &[String],
 ) -> Result<(f64, String)> {
-    for server in servers.iter_mut() {
-        server.start()?;
-    }
-    for server in servers.iter_mut() {
-        server.until_writable(READY).await?;
+    server::start_all(servers, READY).await?;
+    for server in servers.iter() {
         if server.protocol == Protocol::Strata {
             server.until_loaded(READY).await?;
         }
@@ -173,23 +165,17 @@ async fn round(
         Ok(None)
     })
     .await?;
-    let survivors: Vec<(String, SocketAddr)> = servers
-        .iter()
-        .enumerate()
-        .filter(|(at, _)| *at != leader)
-        .map(|(_, server)| (server.name.clone(), server.addr))
-        .collect();
-    let killed = servers[leader].kill();
-    first_writes(protocol, &survivors, killed, begins).await
+    let mut survivors: Vec<&mut Server> = servers.iter_mut().collect();
+    let killed = survivors.remove(leader).kill();
+    first_writes(&survivors, killed, begins).await
 }
 
 async fn leads(server: &Server) -> Result<bool> {
     if server.protocol == Protocol::Strata {
         return Ok(server.status().await?.role == "leader");
     }
-    let mut connection = http::Connection::open(server.addr).await?;
     let path = "/v3/maintenance/status";
-    let (_, body) = connection.exchange("POST", path, "{}").await?;
+    let (_, body) = server.ask("POST", path, "{}").await?;
     let status = serde_json::from_slice::<serde_json::Value>(&body);
     let status = status.with_context(|| format!("{path} of {}", server.name))?;
     Ok(status["leader"].is_string() && status["leader"] == status["header"]["member_id"])
@@ -197,8 +183,7 @@ async fn leads(server: &Server) -> Result<bool> {
 
 /// Milliseconds from the kill to the first acknowledged write of the shard that has to wait longest, and who acknowledged it.
 async fn first_writes(
-    protocol: Protocol,
-    survivors: &[(String, SocketAddr)],
+    survivors: &[&mut Server],
     killed: Instant,
     begins: &[String],
 ) -> Result<(f64, String)> {
@@ -206,18 +191,18 @@ async fn first_writes(
     let mut begun = 0;
     let mut waited: BTreeSet<&String> = begins.iter().collect();
     while killed.elapsed() < LIMIT {
-        for (begin, (name, addr)) in waited
+        for (begin, server) in waited
             .iter()
             .flat_map(|begin| survivors.iter().map(move |to| (begin, to)))
         {
-            let (done, name, addr) = (done.clone(), name.clone(), *addr);
+            let (done, name) = (done.clone(), server.name.clone());
+            let opening = Client::open(server.protocol, server.addr);
             begun += 1;
             let (begin, key) = ((*begin).clone(), format!("{begin}after-{begun}"));
             tokio::spawn(async move {
-                let Ok(mut client) = Client::open(protocol, addr).await else {
-                    return;
-                };
-                if client.put(&key, "yes").await.is_ok() {
+                if let Ok(mut client) = opening.await
+                    && client.put(&key, "yes").await.is_ok()
+                {
                     // The first one may have been received, and the receiver gone.
                     let _ = done.send((begin, killed.elapsed().as_secs_f64() * 1e3, name));
                 }

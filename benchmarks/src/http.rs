@@ -1,31 +1,15 @@
 //! One kept HTTP/1.1 connection with one request under way: the same code for strata and for etcd's JSON gateway.
 
-use super::client::{connect, within};
+use super::client::{Connection, within};
 use anyhow::Result;
-use std::net::SocketAddr;
+use std::io::Write;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
 /// Longest wait for one answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-pub struct Connection {
-    addr: SocketAddr,
-    stream: BufReader<TcpStream>,
-    /// Kept for its memory.
-    request: Vec<u8>,
-}
-
 impl Connection {
-    pub async fn open(addr: SocketAddr) -> Result<Self> {
-        Ok(Self {
-            addr,
-            stream: BufReader::new(connect(addr).await?),
-            request: Vec::new(),
-        })
-    }
-
     /// Sends one request and reads the whole answer: its status and its body.
     pub async fn exchange(
         &mut self,
@@ -34,14 +18,11 @@ impl Connection {
         body: &str,
     ) -> Result<(u16, Vec<u8>)> {
         self.request.clear();
-        self.request.extend_from_slice(
-            format!(
-                "{method} {path} HTTP/1.1\r\nhost: bench\r\ncontent-length: {}\r\n\r\n",
-                body.len()
-            )
-            .as_bytes(),
-        );
-        self.request.extend_from_slice(body.as_bytes());
+        write!(
+            self.request,
+            "{method} {path} HTTP/1.1\r\nhost: bench\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )?;
         within(PATIENCE, self.addr, self.converse()).await
     }
 

@@ -2,12 +2,12 @@
 
 use super::Common;
 use super::engine::{Engine, checkpoints};
-use super::report::{Report, Samples, named};
+use super::report::{Report, named};
 use super::scratch::Scratch;
 use anyhow::{Context, Result};
 use clap::Args;
 use std::time::Instant;
-use strata::checkpoint::chain::{FULL, Mode, Plan};
+use strata::checkpoint::chain::{Mode, Plan};
 
 #[derive(Debug, Args)]
 pub struct Increment {
@@ -29,12 +29,7 @@ impl Increment {
         let mut report = Report::new("increment", facts);
         let mut checkpoints = checkpoints(&scratch.dir("increment")?, Mode::Incremental)?;
         let mut engine = Engine::filled(self.mib, self.value_bytes);
-        let full = Plan {
-            level: FULL,
-            base: 0,
-        };
-        engine.checkpoint(&mut checkpoints, full)?;
-        let mut ratios = Samples::default();
+        engine.checkpoint(&mut checkpoints, Plan::FULL)?;
         for &percent in &self.percent {
             let base = engine.machine.applied();
             engine.change(percent);
@@ -42,18 +37,16 @@ impl Increment {
             let began = Instant::now();
             let file = engine.checkpoint(&mut checkpoints, Plan { level: 0, base })?;
             let file = file.context("writing a checkpoint: nothing was newer")?;
-            let ratio = file.bytes as f64 / changed.changed_bytes as f64;
-            ratios.push(ratio);
             report.run(named! {
                 "changed %": percent,
                 "pages": changed.changed_pages,
                 "page bytes": changed.changed_bytes,
                 "file bytes": file.bytes,
-                "ratio": ratio,
+                "ratio": file.bytes as f64 / changed.changed_bytes as f64,
                 "ms": began.elapsed().as_secs_f64() * 1e3,
             });
         }
-        report.result("file bytes per changed page byte", ratios);
+        report.summarize("file bytes per changed page byte", "ratio");
         Ok(report)
     }
 }

@@ -13,7 +13,7 @@ use clap::Args;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Instant;
-use strata::checkpoint::chain::{FULL, Mode, Plan};
+use strata::checkpoint::chain::{Mode, Plan};
 use strata::checkpoint::{Captured, Checkpoints};
 use strata::machine::Machine;
 use strata::raft::{Message, Raft, Ready, RecoveredLog};
@@ -44,36 +44,33 @@ impl Install {
             "MiB": self.mib, "value bytes": self.value_bytes, "window MiB": 4, "break": "once, in the middle",
         };
         let mut report = Report::new("install", facts);
-        let (mut ratios, mut again) = (Samples::default(), Samples::default());
+        let mut again = Samples::default();
         let mut engine = Engine::filled(self.mib, self.value_bytes);
         for (number, &percent) in self.percent.iter().enumerate() {
-            let mut follower = engine.machine.clone();
-            let base = engine.machine.applied();
+            let follower = engine.machine.clone();
             engine.change(percent);
             let changed = engine.machine.counters().changed_bytes;
             let dir = scratch.dir(&format!("install{number}"))?;
-            let mut stage = Stage::new(&dir, &mut follower, base)?;
+            let mut stage = Stage::new(&dir, &mut engine.machine, follower)?;
             let began = Instant::now();
-            let (sent, resent) = stage.transfer(&mut engine.machine, &mut follower, changed / 2)?;
+            let (sent, resent) = stage.transfer(changed / 2)?;
             let ms = began.elapsed().as_secs_f64() * 1e3;
             let full = engine.machine.counters().bytes;
-            let ratio = (sent - resent) as f64 / changed as f64;
-            ratios.push(ratio);
             again.push(resent as f64 / (1 << 20) as f64);
             report.run(named! {
                 "changed %": percent,
                 "page bytes": changed,
                 "full bytes": full,
                 "sent": sent,
-                "per page byte": ratio,
+                "per page byte": (sent - resent) as f64 / changed as f64,
                 "of full": sent as f64 / full as f64,
                 "again": resent,
                 "ms": ms,
             });
         }
-        report.result(
+        report.summarize(
             "bytes sent per changed page byte, without the break",
-            ratios,
+            "per page byte",
         );
         report.result("MiB sent again after the break", again);
         report.note("time includes laying the pages over the state, verifying its root and writing the increment");
@@ -81,7 +78,11 @@ impl Install {
     }
 }
 
-struct Stage {
+struct Stage<'a> {
+    /// The leader's.
+    state: &'a mut Machine,
+    /// The follower's.
+    live: Machine,
     leader: Raft,
     follower: Raft,
     checkpoints: Checkpoints,
@@ -90,19 +91,18 @@ struct Stage {
     now_ms: u64,
 }
 
-impl Stage {
-    /// The follower has a checkpoint at `base`; the leader's log begins after its own last entry.
-    fn new(dir: &Path, machine: &mut Machine, base: u64) -> Result<Self> {
+impl<'a> Stage<'a> {
+    /// The follower has a checkpoint of its state; the leader's log begins after its own last entry.
+    fn new(dir: &Path, state: &'a mut Machine, mut live: Machine) -> Result<Self> {
+        let base = live.applied();
         let mut checkpoints = checkpoints(dir, Mode::Incremental)?;
-        let captured = Captured::state(machine.capture());
-        let full = Plan {
-            level: FULL,
-            base: 0,
-        };
-        checkpoints.write(&meta(base, MEMBERS), &captured, full, 0)?;
+        let captured = Captured::state(live.capture());
+        checkpoints.write(&meta(base, MEMBERS), &captured, Plan::FULL, 0)?;
         Ok(Self {
-            leader: raft(LEADER, base)?,
+            leader: raft(LEADER, state.applied())?,
             follower: raft(FOLLOWER, base)?,
+            state,
+            live,
             checkpoints,
             captures: Captures::default(),
             wire: VecDeque::new(),
@@ -111,16 +111,10 @@ impl Stage {
     }
 
     /// Brings the follower to the leader's state; the wire breaks once after so many bytes.
-    fn transfer(
-        &mut self,
-        state: &mut Machine,
-        live: &mut Machine,
-        break_after: u64,
-    ) -> Result<(u64, u64)> {
-        self.leader = raft(LEADER, state.applied())?;
+    fn transfer(&mut self, break_after: u64) -> Result<(u64, u64)> {
         let mut broken = false;
         for _ in 0..2_000_000u64 {
-            if self.follower.commit() >= state.applied() {
+            if self.follower.commit() >= self.state.applied() {
                 let stats = self.leader.transfer_stats();
                 return Ok((stats.bytes, stats.resent));
             }
@@ -136,29 +130,29 @@ impl Stage {
                     self.leader.tick(self.now_ms)?;
                 }
             }
-            self.carry_out(state, live)?;
+            self.carry_out()?;
         }
         bail!("the transfer did not end")
     }
 
     /// Carries out what both decided until nothing is left but messages.
-    fn carry_out(&mut self, state: &mut Machine, live: &mut Machine) -> Result<()> {
+    fn carry_out(&mut self) -> Result<()> {
         loop {
             let (leader, follower) = (self.leader.ready(), self.follower.ready());
             if leader == Ready::default() && follower == Ready::default() {
                 return Ok(());
             }
-            self.leader_does(leader, state)?;
-            self.follower_does(follower, live)?;
+            self.leader_does(leader)?;
+            self.follower_does(follower)?;
         }
     }
 
-    fn leader_does(&mut self, ready: Ready, state: &mut Machine) -> Result<()> {
+    fn leader_does(&mut self, ready: Ready) -> Result<()> {
         let send = ready.send.into_iter().filter(|(to, _)| *to == FOLLOWER);
         self.wire.extend(send);
         for to in ready.offers {
-            if let Some(transfer) = self.leader.offer(to, meta(state.applied(), MEMBERS)) {
-                self.captures.hold(transfer, state.capture());
+            if let Some(transfer) = self.leader.offer(to, meta(self.state.applied(), MEMBERS)) {
+                self.captures.hold(transfer, self.state.capture());
             }
         }
         for request in ready.chunks {
@@ -171,7 +165,7 @@ impl Stage {
         Ok(())
     }
 
-    fn follower_does(&mut self, ready: Ready, live: &mut Machine) -> Result<()> {
+    fn follower_does(&mut self, ready: Ready) -> Result<()> {
         let send = ready.send.into_iter().filter(|(to, _)| *to == LEADER);
         self.wire.extend(send);
         for piece in ready.stage {
@@ -180,8 +174,8 @@ impl Stage {
             self.follower.staged(target, base, reached);
         }
         if let Some((meta, root)) = self.follower.installing().cloned() {
-            let live_state = Some(live.capture());
-            *live = self.checkpoints.install(&meta, root, live_state, 0)?;
+            let live_state = Some(self.live.capture());
+            self.live = self.checkpoints.install(&meta, root, live_state, 0)?;
             self.follower.installed(meta);
         }
         if let Some(batch) = ready.store {

@@ -4,10 +4,10 @@
 //! closed loop a stall delays the puts behind it instead of counting against each: the throughput shows it in full,
 //! the quantiles of the latency flatter it, the maximum does not.
 
-use super::BenchError;
+use super::BenchError::Answer;
 use super::client::{Client, Protocol};
 use super::state::{State, Values};
-use anyhow::{Context, Result};
+use anyhow::{Context, Error, Result};
 use hdrhistogram::Histogram;
 use rand::{RngExt, SeedableRng};
 use std::net::SocketAddr;
@@ -46,6 +46,7 @@ impl Keys {
 }
 
 /// What happened in one phase.
+#[derive(Clone)]
 pub struct Phase {
     /// Microseconds.
     pub latency: Histogram<u64>,
@@ -72,20 +73,24 @@ impl Phase {
     }
 }
 
-/// Of one writer, for each phase: the latencies, and how many puts were refused.
-type Written = Result<Vec<(Histogram<u64>, u64)>>;
-
 pub struct Running {
-    writers: Vec<JoinHandle<Written>>,
+    writers: Vec<JoinHandle<Result<Vec<Phase>>>>,
     phase: Arc<AtomicUsize>,
-    phases: usize,
-    began: Vec<Instant>,
+    phases: Vec<Phase>,
+    /// When this phase did.
+    began: Instant,
 }
 
 impl Load {
     /// Begins in the first of so many phases.
     pub async fn start(&self, phases: usize) -> Result<Running> {
         let phase = Arc::new(AtomicUsize::new(0));
+        let empty = Phase {
+            latency: Histogram::new_with_bounds(1, 60_000_000, 3)?,
+            elapsed: Duration::ZERO,
+            refused: 0,
+        };
+        let phases = vec![empty; phases];
         let mut opened: Vec<Client> = Vec::new();
         for client in 0..self.clients {
             let shared = opened.get((client % self.connections) as usize);
@@ -98,20 +103,15 @@ impl Load {
             };
             opened.push(connection);
         }
-        let writers = (0..)
-            .zip(opened)
-            .map(|(client, connection)| {
-                tokio::spawn(
-                    self.clone()
-                        .write(client, connection, phase.clone(), phases),
-                )
-            })
-            .collect();
+        let writers = (0..).zip(opened).map(|(client, connection)| {
+            let load = self.clone();
+            tokio::spawn(load.write(client, connection, phase.clone(), phases.clone()))
+        });
         Ok(Running {
-            writers,
+            writers: writers.collect(),
             phase,
             phases,
-            began: vec![Instant::now()],
+            began: Instant::now(),
         })
     }
 
@@ -120,10 +120,9 @@ impl Load {
         client: u64,
         mut connection: Client,
         phase: Arc<AtomicUsize>,
-        phases: usize,
-    ) -> Written {
+        mut measured: Vec<Phase>,
+    ) -> Result<Vec<Phase>> {
         let mut random = rand_pcg::Pcg64Mcg::seed_from_u64(client);
-        let mut measured = vec![(histogram(), 0); phases];
         let mut count = 0;
         while phase.load(Ordering::Relaxed) != OVER {
             let key = match self.keys {
@@ -134,18 +133,14 @@ impl Load {
             };
             let sent = Instant::now();
             let outcome = connection.put(&key, self.values.of(random.random())).await;
-            let now = phase.load(Ordering::Relaxed);
-            let is_refused = match outcome {
-                Ok(()) => false,
-                Err(error) if matches!(error.downcast_ref(), Some(BenchError::Answer { .. })) => {
-                    true
-                }
-                Err(error) => return Err(error),
-            };
-            match measured.get_mut(now) {
-                Some((_, refused)) if is_refused => *refused += 1,
-                Some((latency, _)) => latency.saturating_record(sent.elapsed().as_micros() as u64),
-                None => {}
+            let is_refusal = |error: &Error| matches!(error.downcast_ref(), Some(Answer { .. }));
+            match (outcome, measured.get_mut(phase.load(Ordering::Relaxed))) {
+                (Err(error), _) if !is_refusal(&error) => return Err(error),
+                (Err(_), Some(now)) => now.refused += 1,
+                (Ok(()), Some(now)) => now
+                    .latency
+                    .saturating_record(sent.elapsed().as_micros() as u64),
+                (_, None) => {}
             }
             count += 1;
         }
@@ -156,39 +151,20 @@ impl Load {
 impl Running {
     /// Ends this phase and begins the next.
     pub fn next(&mut self) {
-        debug_assert!(self.began.len() < self.phases, "more phases than announced");
-        self.phase.store(self.began.len(), Ordering::Relaxed);
-        self.began.push(Instant::now());
+        let ended = self.phase.fetch_add(1, Ordering::Relaxed);
+        self.phases[ended].elapsed = std::mem::replace(&mut self.began, Instant::now()).elapsed();
     }
 
-    pub async fn finish(self) -> Result<Vec<Phase>> {
+    pub async fn finish(mut self) -> Result<Vec<Phase>> {
+        self.next();
         self.phase.store(OVER, Ordering::Relaxed);
-        let mut ends: Vec<Instant> = self.began[1..].to_vec();
-        ends.push(Instant::now());
-        let spans = self.began.iter().zip(&ends);
-        let mut phases: Vec<Phase> = spans
-            .map(|(begin, end)| Phase {
-                latency: histogram(),
-                elapsed: end.duration_since(*begin),
-                refused: 0,
-            })
-            .collect();
         for writer in self.writers {
-            for (phase, (latency, refused)) in phases
-                .iter_mut()
-                .zip(writer.await.context("a client stopped")??)
-            {
-                phase
-                    .latency
-                    .add(&latency)
-                    .expect("histograms of equal bounds can be added");
-                phase.refused += refused;
+            let measured = writer.await.context("a client stopped")??;
+            for (all, own) in self.phases.iter_mut().zip(measured) {
+                all.latency.add(own.latency)?;
+                all.refused += own.refused;
             }
         }
-        Ok(phases)
+        Ok(self.phases)
     }
-}
-
-fn histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, 60_000_000, 3).expect("constant bounds")
 }

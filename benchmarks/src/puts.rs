@@ -1,10 +1,10 @@
 //! `strata bench puts`: committed writes of a cluster, alone or turn by turn with etcd.
 
 use super::client::Protocol;
-use super::load::{Keys, Load};
-use super::report::{Report, Samples, named};
+use super::load::{Keys, Load, Phase};
+use super::report::{Report, named};
 use super::scratch::Scratch;
-use super::server::{self, READY, Server, Strata};
+use super::server::{self, Cluster, READY, Server};
 use super::state::Values;
 use super::{Common, usage};
 use anyhow::Result;
@@ -142,16 +142,10 @@ impl Puts {
                 snapshot_every: None,
             });
         }
-        let mut rates = vec![Samples::default(); systems.len()];
-        let mut p99s = vec![Samples::default(); systems.len()];
         for run in 1..=repeats {
             for (at, system) in systems.iter().enumerate() {
                 let dir = scratch.dir(&format!("{at}-{run}"))?;
-                let mut servers = self.servers(system, &dir)?;
-                let phase = self.measure(system.protocol, &mut servers).await?;
-                drop(servers);
-                rates[at].push(phase.puts_per_s());
-                p99s[at].push(phase.quantile_ms(0.99));
+                let phase = self.measure(self.servers(system, &dir)?).await?;
                 report.run(named! {
                     "system": system.name,
                     "run": run,
@@ -166,6 +160,8 @@ impl Puts {
                 });
             }
         }
+        let rates = report.by_system("puts/s", systems.len());
+        let p99s = report.by_system("p99 ms", systems.len());
         for (at, System { name, .. }) in systems.iter().enumerate() {
             report.result(format!("{name} puts/s"), rates[at].clone());
             report.result(format!("{name} p99 ms"), p99s[at].clone());
@@ -225,10 +221,6 @@ impl Puts {
     }
 
     fn servers(&self, system: &System, dir: &std::path::Path) -> Result<Vec<Server>> {
-        let nodes = self.nodes as usize;
-        if system.protocol != Protocol::Strata {
-            return server::etcd(dir, nodes, HEARTBEAT_MS, ELECTION_MS, system.protocol);
-        }
         let bounds = self.bounds(system.shards);
         let archive = dir.join("archive").display().to_string();
         let every = system.snapshot_every;
@@ -237,7 +229,8 @@ impl Puts {
         if let Some(every) = &every {
             more.extend(["--archive", &archive, "--snapshot-every", every]);
         }
-        let settings = Strata {
+        let cluster = Cluster {
+            protocol: system.protocol,
             sync: &self.sync,
             heartbeat_ms: HEARTBEAT_MS,
             election_ms: ELECTION_MS,
@@ -246,22 +239,13 @@ impl Puts {
                 _ => &more,
             },
         };
-        settings.servers(dir, nodes)
+        cluster.servers(dir, self.nodes as usize)
     }
 
-    async fn measure(
-        &self,
-        protocol: Protocol,
-        servers: &mut [Server],
-    ) -> Result<super::load::Phase> {
-        for server in servers.iter_mut() {
-            server.start()?;
-        }
-        for server in servers.iter_mut() {
-            server.until_writable(READY).await?;
-        }
+    async fn measure(&self, mut servers: Vec<Server>) -> Result<Phase> {
+        server::start_all(&mut servers, READY).await?;
         let load = Load {
-            protocol,
+            protocol: servers[0].protocol,
             addrs: servers.iter().map(|server| server.addr).collect(),
             clients: self.clients,
             connections: self.etcd_connections.unwrap_or(self.clients),

@@ -1,14 +1,14 @@
 //! `strata bench replay`: how fast the log after a checkpoint is read and applied at a start.
 
 use super::Common;
-use super::engine::{Engine, policy, replica};
+use super::engine::{Engine, replica};
 use super::report::{Report, Samples, named};
 use super::scratch::Scratch;
 use anyhow::{Result, ensure};
 use clap::Args;
 use std::sync::Arc;
 use std::time::Instant;
-use strata::checkpoint::chain::Mode;
+use strata::checkpoint::Policy;
 use strata::disk::RealDisk;
 use strata::log::Segments;
 use strata::store::{self, Recovered};
@@ -55,11 +55,11 @@ impl Replay {
         let disk = Arc::new(RealDisk::open(&scratch.dir("replay")?)?);
         let open = |threads| -> Result<Recovered> {
             let segments = Segments::of(32 << 20);
-            let opened = store::open(disk.clone(), segments, 1, policy(Mode::Levels), threads)?;
+            let opened = store::open(disk.clone(), segments, 1, Policy::default(), threads)?;
             Ok(opened.load()?)
         };
         self.fill(open(1)?)?;
-        let (mut rates, mut ratios) = (Samples::default(), Samples::default());
+        let mut ratios = Samples::default();
         for repeat in 0..=self.repeats {
             let began = Instant::now();
             let recovered = open(self.threads)?;
@@ -74,14 +74,12 @@ impl Replay {
             if repeat == 0 {
                 continue;
             }
-            let rate = self.entries as f64 / (read + applied);
-            rates.push(rate);
             ratios.push((read + singly) / (read + applied));
             report.run(named! {
-                "read s": read, "apply s": applied, "entries/s": rate, "one by one s": singly,
+                "read s": read, "apply s": applied, "entries/s": self.entries as f64 / (read + applied), "one by one s": singly,
             });
         }
-        report.result("entries per second, reading and applying", rates);
+        report.summarize("entries per second, reading and applying", "entries/s");
         report.result("time of applying them one by one, over that", ratios);
         Ok(report)
     }

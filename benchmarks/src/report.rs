@@ -85,6 +85,21 @@ impl Report {
         self.runs.push(figures);
     }
 
+    /// A figure of the runs so far, for each of so many systems that took turns.
+    pub fn by_system(&self, figure: &str, systems: usize) -> Vec<Samples> {
+        let mut samples = vec![Samples::default(); systems];
+        let figures = self.runs.iter().flatten();
+        for (turn, (_, value)) in figures.filter(|(name, _)| *name == figure).enumerate() {
+            samples[turn % systems].push(value.as_f64().unwrap_or(f64::NAN));
+        }
+        samples
+    }
+
+    /// Makes a result of a figure of all runs.
+    pub fn summarize(&mut self, what: &str, figure: &str) {
+        self.result(what, self.by_system(figure, 1).remove(0));
+    }
+
     /// A figure with its median and spread.
     pub fn result(&mut self, what: impl Into<String>, samples: Samples) {
         self.results.push((what.into(), samples));

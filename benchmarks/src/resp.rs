@@ -1,12 +1,11 @@
 //! One connection to Redis: the part of RESP2 that the benchmarks need.
 
-use super::client::{connect, within};
+use super::client::{Connection, within};
+use super::server::LIMIT;
 use super::{unexpected, until};
 use anyhow::Result;
-use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
 /// Longest wait for one answer; a SAVE of the whole state is one.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -23,21 +22,7 @@ pub enum Reply {
     Bulk(Option<Vec<u8>>),
 }
 
-pub struct Connection {
-    addr: SocketAddr,
-    stream: BufReader<TcpStream>,
-    request: Vec<u8>,
-}
-
 impl Connection {
-    pub async fn open(addr: SocketAddr) -> Result<Self> {
-        Ok(Self {
-            addr,
-            stream: BufReader::new(connect(addr).await?),
-            request: Vec::new(),
-        })
-    }
-
     /// Adds a command to the next [`Connection::flush`].
     pub fn queue(&mut self, words: &[&str]) {
         encode(&mut self.request, words);
@@ -88,27 +73,17 @@ impl Connection {
     }
 
     /// Has the server do something in the background, and waits until the `busy` fields of INFO say that it is done.
-    pub async fn finish(
-        &mut self,
-        command: &str,
-        busy: &[&str],
-        status: &str,
-        limit: Duration,
-    ) -> Result<()> {
+    pub async fn finish(&mut self, command: &str, busy: &[&str], status: &str) -> Result<()> {
         self.must(&[command]).await?;
-        until(
-            &format!("the end of {command}"),
-            limit,
-            ASK_EVERY,
-            async || {
-                for field in busy {
-                    if self.info(field).await? != "0" {
-                        return Ok(None);
-                    }
+        let what = format!("the end of {command}");
+        until(&what, LIMIT, ASK_EVERY, async || {
+            for field in busy {
+                if self.info(field).await? != "0" {
+                    return Ok(None);
                 }
-                Ok(Some(()))
-            },
-        )
+            }
+            Ok(Some(()))
+        })
         .await?;
         match self.info(status).await?.as_str() {
             "ok" => Ok(()),

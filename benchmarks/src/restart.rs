@@ -5,19 +5,14 @@
 //! for the key that was written last and must return its value.
 
 use super::client::Protocol;
-use super::report::{Report, Samples, named};
+use super::report::{Report, named};
 use super::scratch::{Scratch, copy_dir, read_all, settle};
-use super::server::{self, Server, Strata};
+use super::server::{self, ASK_EVERY, LIMIT, Server};
 use super::state::State;
 use super::{Common, until, usage};
 use anyhow::Result;
 use clap::Args;
 use std::path::Path;
-use std::time::Duration;
-
-/// To load the state, or to write it.
-const LIMIT: Duration = Duration::from_secs(300);
-const ASK_EVERY: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Args)]
 pub struct Restart {
@@ -81,21 +76,6 @@ impl Variant {
             Variant::RedisAof => "redis-aof",
         }
     }
-
-    /// `settings`: of strata.
-    fn server(self, dir: &Path, settings: &[&str]) -> Result<Server> {
-        let preamble = match self {
-            Variant::StrataCheckpoint | Variant::StrataTail => {
-                return Strata::lone(dir, "never", settings);
-            }
-            Variant::RedisRdb => return server::redis(dir, &["--appendonly", "no"]),
-            Variant::RedisAofRdb => "yes",
-            Variant::RedisAof => "no",
-        };
-        let args = "--appendonly yes --appendfsync no --aof-use-rdb-preamble";
-        let args: Vec<&str> = args.split(' ').chain([preamble]).collect();
-        server::redis(dir, &args)
-    }
 }
 
 impl Restart {
@@ -128,20 +108,13 @@ impl Restart {
             self.fill(variant, scratch, &state).await?;
             settle(&scratch.path().join(variant.name()))?;
         }
-        let mut times = vec![Samples::default(); variants.len()];
         for run in 1..=self.repeats {
-            for (&variant, times) in variants.iter().zip(&mut times) {
+            for &variant in &variants {
                 let dir = scratch.path().join(variant.name());
                 let bytes = read_all(&dir)?;
                 let mut server = self.server(variant, &dir, &state)?;
-                let began = server.start()?;
-                server
-                    .until_read(LIMIT, async |client| {
-                        state.check_last(client, self.shards).await
-                    })
-                    .await?;
+                let began = server.restart(&state, self.shards).await?;
                 let seconds = began.elapsed().as_secs_f64();
-                times.push(seconds);
                 let loaded = match server.protocol {
                     Protocol::Strata => {
                         server.until_loaded(LIMIT).await?;
@@ -163,6 +136,7 @@ impl Restart {
                 });
             }
         }
+        let times = report.by_system("seconds", variants.len());
         for (variant, times) in variants.iter().zip(&times) {
             report.result(format!("{} s", variant.name()), times.clone());
         }
@@ -180,13 +154,24 @@ impl Restart {
     }
 
     fn server(&self, variant: Variant, dir: &Path, state: &State) -> Result<Server> {
+        let aof = "--appendonly yes --appendfsync no --aof-use-rdb-preamble";
+        let args = match variant {
+            Variant::StrataCheckpoint | Variant::StrataTail => return self.strata(dir, state),
+            Variant::RedisRdb => "--appendonly no".to_owned(),
+            Variant::RedisAofRdb => format!("{aof} yes"),
+            Variant::RedisAof => format!("{aof} no"),
+        };
+        server::redis(dir, &Vec::from_iter(args.split(' ')))
+    }
+
+    fn strata(&self, dir: &Path, state: &State) -> Result<Server> {
         let mut settings = vec!["--load", &self.load];
         if let Some(memory) = &self.memory {
             settings.extend(["--memory", memory]);
         }
         let shards = state.shard_args(self.shards);
         settings.extend(shards.iter().map(String::as_str));
-        variant.server(dir, &settings)
+        server::lone(dir, "never", &settings)
     }
 
     fn tail(&self) -> u64 {
@@ -199,19 +184,17 @@ impl Restart {
         let dir = scratch.dir(variant.name())?;
         let tail_from = state.keys - self.tail();
         let mut server = self.server(variant, &dir, state)?;
-        let (protocol, addr) = (server.protocol, server.addr);
-        if self.offline && protocol == Protocol::Strata {
+        if self.offline && server.protocol == Protocol::Strata {
             let with_tail = variant == Variant::StrataTail;
             let until = match with_tail && !self.scattered {
                 true => tail_from,
                 false => state.keys,
             };
             state.store(&server.data, until, 1)?;
-            server.start()?;
-            server.until_writable(LIMIT).await?;
-            state.fill(protocol, addr, until, state.keys).await?;
+            server.start(LIMIT).await?;
+            state.fill(&server, until, state.keys).await?;
             if with_tail && self.scattered {
-                state.rewrite(protocol, addr, self.tail()).await?;
+                state.rewrite(&server, self.tail()).await?;
             }
             return server.stop().await;
         }
@@ -219,29 +202,26 @@ impl Restart {
             // What the checkpoint of the other one holds but for the tail was put aside there.
             let early = scratch.path().join("early");
             copy_dir(&early, &dir)?;
-            server.start()?;
-            server.until_writable(LIMIT).await?;
-            state.fill(protocol, addr, tail_from, state.keys).await?;
+            server.start(LIMIT).await?;
+            state.fill(&server, tail_from, state.keys).await?;
             return server.stop().await;
         }
-        server.start()?;
-        server.until_writable(server::READY).await?;
-        state.fill(protocol, addr, 0, tail_from).await?;
+        server.start(server::READY).await?;
+        state.fill(&server, 0, tail_from).await?;
         match variant {
             Variant::StrataCheckpoint => {
-                server.checkpoint(LIMIT).await?;
+                server.checkpoint().await?;
                 server.stop().await?;
                 copy_dir(&dir, &scratch.path().join("early"))?;
-                server.start()?;
-                server.until_writable(LIMIT).await?;
+                server.start(LIMIT).await?;
             }
-            Variant::RedisAofRdb => server.rewrite_redis(LIMIT).await?,
+            Variant::RedisAofRdb => server.checkpoint().await?,
             _ => {}
         }
-        state.fill(protocol, addr, tail_from, state.keys).await?;
+        state.fill(&server, tail_from, state.keys).await?;
         match variant {
-            Variant::StrataCheckpoint => server.checkpoint(LIMIT).await?,
-            Variant::RedisRdb => server.redis().await?.must(&["SAVE"]).await?,
+            Variant::StrataCheckpoint => server.checkpoint().await?,
+            Variant::RedisRdb => server.connect().await?.must(&["SAVE"]).await?,
             _ => {}
         }
         server.stop().await

@@ -2,7 +2,7 @@
 
 use super::Common;
 use super::engine::{Engine, checkpoints};
-use super::report::{Report, Samples, named};
+use super::report::{Report, named};
 use super::scratch::Scratch;
 use anyhow::Result;
 use clap::Args;
@@ -51,9 +51,8 @@ impl Restore {
         }
         let bytes = engine.machine.counters().bytes;
         drop(engine);
-        let mut rates: Vec<Samples> = vec![Samples::default(); self.threads.len()];
         for repeat in 0..=self.repeats {
-            for (threads, rates) in self.threads.iter().zip(&mut rates) {
+            for threads in &self.threads {
                 let began = Instant::now();
                 let loaded = checkpoints.load(*threads)?;
                 let seconds = began.elapsed().as_secs_f64();
@@ -61,18 +60,17 @@ impl Restore {
                     // It warms the cache.
                     continue;
                 }
-                let rate = bytes as f64 / seconds / 1e9;
-                rates.push(rate);
                 report.run(named! {
                     "threads": threads,
                     "s": seconds,
-                    "GB/s": rate,
+                    "GB/s": bytes as f64 / seconds / 1e9,
                     "read MB": loaded.bytes_read as f64 / 1e6,
                     "blocks": loaded.blocks_read,
                     "hidden": loaded.blocks_skipped,
                 });
             }
         }
+        let rates = report.by_system("GB/s", self.threads.len());
         for (threads, rates) in self.threads.iter().zip(rates) {
             report.result(format!("GB of pages per second, {threads} threads"), rates);
         }

@@ -3,11 +3,12 @@
 //! A strata server's standard input is its lifeline. A peer is started through `setpriv --pdeathsig`, where that is
 //! installed, so that the kernel kills it together with this process; in any case it is killed when its value drops.
 
-use super::client::{Client, Protocol};
+use super::client::{Client, Connection, Protocol};
 use super::memory::resident;
-use super::{called_by, http, resp, unexpected, until};
+use super::state::State;
+use super::{called_by, unexpected, until};
 use anyhow::{Context, Result, bail};
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -17,7 +18,9 @@ use strata::api::Status;
 
 /// Limit for a new cluster to take its first write.
 pub const READY: Duration = Duration::from_secs(30);
-const ASK_EVERY: Duration = Duration::from_millis(5);
+/// To load a state, or to write it.
+pub const LIMIT: Duration = Duration::from_secs(300);
+pub const ASK_EVERY: Duration = Duration::from_millis(5);
 
 /// A server that can be started, killed and started again.
 pub struct Server {
@@ -25,9 +28,7 @@ pub struct Server {
     pub protocol: Protocol,
     pub addr: SocketAddr,
     pub data: PathBuf,
-    program: PathBuf,
-    args: Vec<String>,
-    log: PathBuf,
+    command: Command,
     child: Option<Child>,
 }
 
@@ -38,50 +39,27 @@ impl Server {
         id.map(|id| resident(&id)).transpose()
     }
 
-    /// Not started yet. It logs beside its data.
-    fn new(
-        name: String,
-        protocol: Protocol,
-        program: &Path,
-        addr: SocketAddr,
-        data: PathBuf,
-        args: Vec<String>,
-    ) -> Self {
+    /// Not started yet.
+    fn new(name: &str, protocol: Protocol, addr: SocketAddr, data: &Path, run: Command) -> Self {
         Self {
-            name,
+            name: name.into(),
             protocol,
             addr,
-            log: data.with_extension("log"),
-            data,
-            program: program.to_owned(),
-            args,
+            data: data.into(),
+            command: run,
             child: None,
         }
     }
 
-    /// Starts the process and returns when that was.
-    pub fn start(&mut self) -> Result<Instant> {
-        let log = OpenOptions::new().create(true).append(true).open(&self.log);
-        let log = log.with_context(|| self.log.display().to_string())?;
-        let mut command = match (self.protocol, find("setpriv")) {
-            (Protocol::Strata, _) | (_, None) => Command::new(&self.program),
-            (_, Some(setpriv)) => {
-                let mut command = Command::new(setpriv);
-                command.args(["--pdeathsig", "KILL"]).arg(&self.program);
-                command
-            }
-        };
-        command
-            .args(&self.args)
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        command.stdin(match self.protocol {
-            Protocol::Strata => Stdio::piped(),
-            _ => Stdio::null(),
-        });
+    /// Starts the process, which logs beside its data, and returns when that was.
+    fn spawn(&mut self) -> Result<Instant> {
+        let path = self.data.with_extension("log");
+        let log = File::options().create(true).append(true).open(&path);
+        let log = log.with_context(|| path.display().to_string())?;
+        let command = self.command.stdout(log.try_clone()?).stderr(log);
         let began = Instant::now();
         let child = command.spawn();
-        self.child = Some(child.with_context(|| self.program.display().to_string())?);
+        self.child = Some(child.with_context(|| command.get_program().display().to_string())?);
         Ok(began)
     }
 
@@ -120,7 +98,7 @@ impl Server {
         {
             return Ok(());
         }
-        let last = File::open(&self.log)
+        let last = File::open(self.data.with_extension("log"))
             .ok()
             .and_then(|file| BufReader::new(file).lines().map_while(Result::ok).last());
         bail!(
@@ -130,19 +108,17 @@ impl Server {
         )
     }
 
-    /// Waits until a write is taken.
-    pub async fn until_writable(&mut self, limit: Duration) -> Result<()> {
-        let write = async |client: &mut Client| client.put("ready", "yes").await;
-        self.until_served("write", limit, write).await
+    /// Starts a lone server, and waits until it takes a write.
+    pub async fn start(&mut self, limit: Duration) -> Result<()> {
+        start_all(std::slice::from_mut(self), limit).await
     }
 
-    /// Waits until `check` holds for this server.
-    pub async fn until_read(
-        &mut self,
-        limit: Duration,
-        check: impl AsyncFn(&mut Client) -> Result<()>,
-    ) -> Result<()> {
-        self.until_served("read", limit, check).await
+    /// Starts a server that holds this state, and waits until it answers reads. Returns when it was started.
+    pub async fn restart(&mut self, state: &State, shards: u64) -> Result<Instant> {
+        let began = self.spawn()?;
+        let read = async |client: &mut Client| state.check_last(client, shards).await;
+        self.until_served("read", LIMIT, read).await?;
+        Ok(began)
     }
 
     /// Asks on fresh connections as long as it has to.
@@ -175,10 +151,14 @@ impl Server {
         .await
     }
 
+    /// One HTTP request on a connection of its own: status and body of the answer.
+    pub async fn ask(&self, method: &str, path: &str, body: &str) -> Result<(u16, Vec<u8>)> {
+        self.connect().await?.exchange(method, path, body).await
+    }
+
     /// `/status` of a strata server.
     pub async fn status(&self) -> Result<Status> {
-        let mut connection = http::Connection::open(self.addr).await?;
-        let (_, body) = connection.exchange("GET", "/status", "").await?;
+        let (_, body) = self.ask("GET", "/status", "").await?;
         serde_json::from_slice(&body).with_context(|| format!("/status of {}", self.name))
     }
 
@@ -191,43 +171,44 @@ impl Server {
         })
     }
 
-    /// A connection to a Redis server.
-    pub async fn redis(&self) -> Result<resp::Connection> {
-        resp::Connection::open(self.addr).await
+    pub async fn connect(&self) -> Result<Connection> {
+        Connection::open(self.addr).await
     }
 
-    /// Writes a checkpoint of a strata server and waits until it is durable.
-    pub async fn checkpoint(&self, limit: Duration) -> Result<()> {
-        let written = |shards: Vec<Status>| -> Vec<u64> {
-            shards
-                .iter()
-                .map(|shard| shard.checkpoint.written)
-                .collect()
-        };
-        let before = written(self.shards().await?);
-        let mut connection = http::Connection::open(self.addr).await?;
-        let (status, body) = connection.exchange("POST", "/admin/checkpoint", "").await?;
+    /// Has strata write a checkpoint, or Redis rewrite its append-only file, and waits until that is durable.
+    pub async fn checkpoint(&self) -> Result<()> {
+        if self.protocol == Protocol::Redis {
+            let busy = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
+            let status = "aof_last_bgrewrite_status";
+            let mut redis = self.connect().await?;
+            return redis.finish("BGREWRITEAOF", &busy, status).await;
+        }
+        let before = self.shards().await?;
+        let (status, body) = self.ask("POST", "/admin/checkpoint", "").await?;
         if status != 202 {
             let answer = String::from_utf8_lossy(&body);
             return Err(unexpected("/admin/checkpoint", answer));
         }
-        until("the checkpoint", limit, ASK_EVERY, async || {
-            let now = written(self.shards().await?);
+        until("the checkpoint", LIMIT, ASK_EVERY, async || {
+            let now = self.shards().await?;
             let mut shards = now.iter().zip(&before);
-            Ok(shards.all(|(now, before)| now > before).then_some(()))
+            let done = shards.all(|(now, then)| now.checkpoint.written > then.checkpoint.written);
+            Ok(done.then_some(()))
         })
         .await
     }
+}
 
-    /// Rewrites the append-only file of a Redis server and waits until that is done.
-    pub async fn rewrite_redis(&self, limit: Duration) -> Result<()> {
-        let mut connection = self.redis().await?;
-        let busy = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
-        let status = "aof_last_bgrewrite_status";
-        connection
-            .finish("BGREWRITEAOF", &busy, status, limit)
-            .await
+/// Starts a cluster, and waits until each server takes a write.
+pub async fn start_all(servers: &mut [Server], limit: Duration) -> Result<()> {
+    for server in servers.iter_mut() {
+        server.spawn()?;
     }
+    for server in servers {
+        let write = async |client: &mut Client| client.put("ready", "yes").await;
+        server.until_served("write", limit, write).await?;
+    }
+    Ok(())
 }
 
 impl Drop for Server {
@@ -236,8 +217,10 @@ impl Drop for Server {
     }
 }
 
-/// Settings of strata servers that the benchmarks choose.
-pub struct Strata<'a> {
+/// What the benchmarks choose for a cluster of strata or etcd.
+pub struct Cluster<'a> {
+    pub protocol: Protocol,
+    /// Of strata; etcd always syncs.
     pub sync: &'a str,
     pub heartbeat_ms: u64,
     pub election_ms: u64,
@@ -245,140 +228,118 @@ pub struct Strata<'a> {
     pub more: &'a [&'a str],
 }
 
-/// Where a server of a cluster is to listen.
-struct Member {
-    id: usize,
-    client: SocketAddr,
-    peer: SocketAddr,
-}
-
-/// So many, and what `told` says of each, as all of them are told.
-fn members(count: usize, told: impl Fn(&Member) -> String) -> Result<(Vec<Member>, String)> {
-    let ports = free_ports(count * 2)?;
-    let members: Vec<Member> = (1..)
-        .zip(ports.chunks(2))
-        .map(|(id, ports)| Member {
-            id,
-            client: ports[0],
-            peer: ports[1],
-        })
-        .collect();
-    let all: Vec<String> = members.iter().map(told).collect();
-    Ok((members, all.join(",")))
-}
-
-impl Strata<'_> {
-    /// A cluster with its data below `dir`, not yet started.
+impl Cluster<'_> {
+    /// So many servers with their data below `dir`, not yet started.
     pub fn servers(&self, dir: &Path, count: usize) -> Result<Vec<Server>> {
-        let program = std::env::current_exe()?;
-        let (members, all) = members(count, |of| format!("{}={}", of.id, of.peer))?;
-        let server = |Member { id, client, peer }| {
-            let data = dir.join(format!("n{id}"));
-            let mut args: Vec<String> = called_by().iter().copied().map(Into::into).collect();
-            args.extend(words(&format!(
-                "serve --exit-with-stdin --id {id} --sync {} --heartbeat {}ms --election-timeout {}ms \
-                 --client-listen {client} --peer-listen {peer} --peers {all}",
-                self.sync, self.heartbeat_ms, self.election_ms,
-            )));
-            args.extend(["--data".into(), data.display().to_string()]);
-            args.extend(self.more.iter().map(|arg| (*arg).to_owned()));
-            let name = format!("strata n{id}");
-            Server::new(name, Protocol::Strata, &program, client, data, args)
+        let ports = free_ports(count * 2)?;
+        let (clients, peers) = ports.split_at(count);
+        let server = |(id, &client)| match self.protocol {
+            Protocol::Strata => self.strata(dir, id, client, peers),
+            _ => self.etcd(dir, id, client, peers),
         };
-        Ok(members.into_iter().map(server).collect())
+        (1..).zip(clients).map(server).collect()
     }
 
-    /// A lone server with its data in `n1` below `dir`. It waits for no one's votes: its election is as short as it
-    /// can be. It writes checkpoints only when told.
-    pub fn lone(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
-        let settings = Strata {
-            sync,
-            heartbeat_ms: 10,
-            election_ms: 20,
-            more: &[
-                &["--checkpoint-entries", "0", "--log-limit", "1024GiB"],
-                more,
-            ]
-            .concat(),
-        };
-        Ok(settings.servers(dir, 1)?.remove(0))
+    fn strata(
+        &self,
+        dir: &Path,
+        id: usize,
+        addr: SocketAddr,
+        peers: &[SocketAddr],
+    ) -> Result<Server> {
+        let (name, data) = (format!("strata n{id}"), dir.join(format!("n{id}")));
+        let all = (1..).zip(peers).map(|(id, at)| format!("{id}={at}"));
+        let (peer, all) = (peers[id - 1], Vec::from_iter(all).join(","));
+        let args = format!(
+            "serve --exit-with-stdin --id {id} --sync {} --heartbeat {}ms --election-timeout {}ms \
+             --client-listen {addr} --peer-listen {peer} --peers {all} --data",
+            self.sync, self.heartbeat_ms, self.election_ms
+        );
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(called_by()).args(args.split_whitespace());
+        command.arg(&data).args(self.more).stdin(Stdio::piped());
+        Ok(Server::new(&name, self.protocol, addr, &data, command))
+    }
+
+    fn etcd(
+        &self,
+        dir: &Path,
+        id: usize,
+        addr: SocketAddr,
+        peers: &[SocketAddr],
+    ) -> Result<Server> {
+        let (name, data) = (format!("etcd e{id}"), dir.join(format!("e{id}")));
+        let all = (1..)
+            .zip(peers)
+            .map(|(id, at)| format!("e{id}=http://{at}"));
+        let (peer, all) = (peers[id - 1], Vec::from_iter(all).join(","));
+        let args = format!(
+            "--name e{id} --heartbeat-interval {} --election-timeout {} \
+             --listen-client-urls http://{addr} --advertise-client-urls http://{addr} \
+             --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
+             --initial-cluster {all} --logger zap --log-level warn --data-dir",
+            self.heartbeat_ms, self.election_ms
+        );
+        let mut command = tethered(&installed("etcd", "etcd-server")?);
+        command.args(args.split_whitespace()).arg(&data);
+        Ok(Server::new(&name, self.protocol, addr, &data, command))
     }
 }
 
-/// An etcd cluster with its data below `dir`, not yet started.
-pub fn etcd(
-    dir: &Path,
-    count: usize,
-    heartbeat_ms: u64,
-    election_ms: u64,
-    protocol: Protocol,
-) -> Result<Vec<Server>> {
-    let program = installed("etcd", "etcd-server")?;
-    let (members, all) = members(count, |of| format!("e{}=http://{}", of.id, of.peer))?;
-    let server = |Member { id, client, peer }| {
-        let data = dir.join(format!("e{id}"));
-        let mut args = words(&format!(
-            "--name e{id} --heartbeat-interval {heartbeat_ms} --election-timeout {election_ms} \
-             --listen-client-urls http://{client} --advertise-client-urls http://{client} \
-             --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
-             --initial-cluster {all} --logger zap --log-level warn"
-        ));
-        args.extend(["--data-dir".into(), data.display().to_string()]);
-        Server::new(
-            format!("etcd e{id}"),
-            protocol,
-            &program,
-            client,
-            data,
-            args,
-        )
+/// A lone strata server with its data in `n1` below `dir`. It waits for no one's votes: its election is as short as it
+/// can be. It writes checkpoints only when told.
+pub fn lone(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
+    let when_told = ["--checkpoint-entries", "0", "--log-limit", "1024GiB"];
+    let cluster = Cluster {
+        protocol: Protocol::Strata,
+        sync,
+        heartbeat_ms: 10,
+        election_ms: 20,
+        more: &[&when_told, more].concat(),
     };
-    Ok(members.into_iter().map(server).collect())
+    Ok(cluster.servers(dir, 1)?.remove(0))
 }
 
 /// A Redis server with its files in `data`; it saves and rewrites only when told. Not yet started.
 /// Values here don't compress, so it does not try to.
 pub fn redis(data: &Path, more: &[&str]) -> Result<Server> {
-    let program = installed("redis-server", "redis-server")?;
+    let mut command = tethered(&installed("redis-server", "redis-server")?);
     let addr = free_ports(1)?.remove(0);
-    let mut args = words(&format!(
-        "--bind 127.0.0.1 --port {} --daemonize no --rdbcompression no --auto-aof-rewrite-percentage 0",
-        addr.port()
-    ));
-    args.extend(["--save".into(), String::new()]);
-    args.extend(["--dir".into(), data.display().to_string()]);
-    args.extend(more.iter().map(|arg| (*arg).to_owned()));
-    let (name, data) = ("redis".into(), data.to_owned());
-    Ok(Server::new(
-        name,
-        Protocol::Redis,
-        &program,
-        addr,
-        data,
-        args,
-    ))
+    let args = "--bind 127.0.0.1 --daemonize no --rdbcompression no --auto-aof-rewrite-percentage 0 --port";
+    command.args(args.split(' ')).arg(addr.port().to_string());
+    command.args(["--save", "", "--dir"]).arg(data).args(more);
+    Ok(Server::new("redis", Protocol::Redis, addr, data, command))
+}
+
+/// A peer's program, which ends with this one.
+fn tethered(program: &Path) -> Command {
+    let setpriv = find("setpriv");
+    let mut command = Command::new(setpriv.as_deref().unwrap_or(program));
+    if setpriv.is_some() {
+        command.args(["--pdeathsig", "KILL"]).arg(program);
+    }
+    command.stdin(Stdio::null());
+    command
 }
 
 pub fn etcd_version() -> Result<String> {
     // etcd Version: 3.4.23
-    let text = output(&installed("etcd", "etcd-server")?, "--version")?;
-    let version = text
-        .lines()
-        .find_map(|line| line.strip_prefix("etcd Version: "));
-    Ok(version.unwrap_or("of unknown version").to_owned())
+    version(&installed("etcd", "etcd-server")?, "etcd Version: ")
 }
 
 pub fn redis_version() -> Result<String> {
     // Redis server v=7.0.15 sha=...
-    let text = output(&installed("redis-server", "redis-server")?, "--version")?;
-    let version = text.split(' ').find_map(|word| word.strip_prefix("v="));
-    Ok(version.unwrap_or("of unknown version").to_owned())
+    version(&installed("redis-server", "redis-server")?, " v=")
 }
 
-fn output(program: &Path, arg: &str) -> Result<String> {
-    let output = Command::new(program).arg(arg).output();
+/// The word after `label` in what a program says of its version.
+fn version(program: &Path, label: &str) -> Result<String> {
+    let output = Command::new(program).arg("--version").output();
     let output = output.with_context(|| program.display().to_string())?;
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    let text = String::from_utf8_lossy(&output.stdout);
+    let (_, rest) = text.split_once(label).unwrap_or_default();
+    let version = rest.split_whitespace().next();
+    Ok(version.unwrap_or("of unknown version").to_owned())
 }
 
 /// A program that a package of Debian brings.
@@ -393,10 +354,6 @@ fn find(program: &str) -> Option<PathBuf> {
     std::env::split_paths(&path)
         .map(|dir| dir.join(program))
         .find(|candidate| candidate.is_file())
-}
-
-fn words(text: &str) -> Vec<String> {
-    text.split_whitespace().map(String::from).collect()
 }
 
 /// Ports that were free a moment ago.

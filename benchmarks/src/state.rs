@@ -1,10 +1,10 @@
 //! What the measured stores hold: numbered keys, and values that no compression makes smaller than their alphabet.
 
 use super::client::{Client, Protocol};
+use super::server::Server;
 use super::{resp, unexpected};
 use anyhow::{Context, Result};
 use rand::{RngExt, SeedableRng};
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use strata::api::KvOp;
@@ -88,57 +88,45 @@ impl State {
     }
 
     /// Puts the keys `from..to`.
-    pub async fn fill(
-        &self,
-        protocol: Protocol,
-        addr: SocketAddr,
-        from: u64,
-        to: u64,
-    ) -> Result<()> {
-        if protocol == Protocol::Redis {
-            return self.fill_redis(addr, from, to).await;
+    pub async fn fill(&self, server: &Server, from: u64, to: u64) -> Result<()> {
+        match server.protocol {
+            Protocol::Redis => self.fill_redis(server, from, to).await,
+            _ => self.put(server, to - from, move |at| from + at).await,
         }
-        self.put(protocol, addr, to - from, move |at| from + at)
-            .await
     }
 
     /// Puts so many keys again, in equal distances.
-    pub async fn rewrite(&self, protocol: Protocol, addr: SocketAddr, count: u64) -> Result<()> {
+    pub async fn rewrite(&self, server: &Server, count: u64) -> Result<()> {
         let distance = self.keys / count.max(1);
-        self.put(protocol, addr, count, move |at| at * distance)
-            .await
+        self.put(server, count, move |at| at * distance).await
     }
 
     /// Puts `count` keys, each of which `number` tells by its place.
     async fn put(
         &self,
-        protocol: Protocol,
-        addr: SocketAddr,
+        server: &Server,
         count: u64,
         number: impl Fn(u64) -> u64 + Copy + Send + 'static,
     ) -> Result<()> {
-        let fillers: Vec<_> = (0..FILLERS)
-            .map(|filler| {
-                let state = self.clone();
-                tokio::spawn(async move {
-                    let mut client = Client::open(protocol, addr).await?;
-                    for number in (filler..count).step_by(FILLERS as usize).map(number) {
-                        client
-                            .put(&Self::key(number), state.values.of(number))
-                            .await?;
-                    }
-                    anyhow::Ok(())
-                })
-            })
-            .collect();
+        let mut fillers = Vec::new();
+        for filler in 0..FILLERS {
+            let mut client = Client::open(server.protocol, server.addr).await?;
+            let values = self.values.clone();
+            fillers.push(tokio::spawn(async move {
+                for number in (filler..count).step_by(FILLERS as usize).map(number) {
+                    client.put(&Self::key(number), values.of(number)).await?;
+                }
+                anyhow::Ok(())
+            }));
+        }
         for filler in fillers {
             filler.await.context("a client stopped")??;
         }
         Ok(())
     }
 
-    async fn fill_redis(&self, addr: SocketAddr, from: u64, to: u64) -> Result<()> {
-        let mut connection = resp::Connection::open(addr).await?;
+    async fn fill_redis(&self, server: &Server, from: u64, to: u64) -> Result<()> {
+        let mut connection = server.connect().await?;
         for begin in (from..to).step_by(PIECE as usize) {
             let end = (begin + PIECE).min(to);
             for number in begin..end {
