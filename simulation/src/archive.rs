@@ -3,7 +3,7 @@
 //! What a leader says that it could be restored must come back from the archive alone, at any time; when all is healed, the
 //! whole state. Several shards come back to a global snapshot, in which no amount between them may be missing or twice.
 
-use super::events::Event;
+use super::events::{Arrival, Event};
 use super::invariants::Violation;
 use super::options::Options;
 use super::purses::Purses;
@@ -17,7 +17,6 @@ use strata::archive::joined::Joining;
 use strata::archive::restore::{RestoredCluster, Wanted, Which, accepting_loss, restore};
 use strata::archive::writer::{self, Lane};
 use strata::archive::{MemoryObjects, Order, Writer};
-use strata::checkpoint::chain::Mode;
 use strata::checkpoint::{Keep, Policy};
 use strata::disk::SimDisk;
 use strata::log::Segments;
@@ -40,15 +39,15 @@ const JOINING: Joining = Joining {
 /// See the module. It has a stream of chance of its own, so that runs without it stay what they are.
 pub struct Archive {
     objects: MemoryObjects,
-    bounds: Vec<String>,
+    layout: Layout,
     writers: BTreeMap<(ServerId, ShardId), [Writer; 2]>,
     rng: Pcg64Mcg,
     /// Nothing can be reached until then.
     away_until: u64,
     /// The last entry of which a leader said that it can be restored.
     pub claimed: Index,
-    /// Of several shards: the global snapshots that each is said to have there.
-    snapshots: BTreeMap<ShardId, BTreeSet<u64>>,
+    /// Of several shards: by global snapshot, those that are said to have it there.
+    snapshots: BTreeMap<u64, BTreeSet<ShardId>>,
 }
 
 /// What came back, as the machines of a server that starts on it.
@@ -68,10 +67,9 @@ pub fn settings(options: &Options) -> Option<replica::ArchiveTrigger> {
 
 impl Archive {
     pub fn new(seed: u64, shards: u16) -> Self {
-        let layout = Layout::even(shards.into()).expect("a possible number of shards");
         Self {
             objects: MemoryObjects::default(),
-            bounds: layout.bounds().to_vec(),
+            layout: Layout::even(shards.into()).expect("a possible number of shards"),
             writers: BTreeMap::new(),
             rng: Pcg64Mcg::seed_from_u64(seed ^ 0xa2c4_17e5),
             away_until: 0,
@@ -89,7 +87,7 @@ impl Archive {
             let objects = Arc::new(self.objects.clone());
             let shard = shard.0.into();
             Writer::new(objects, shard, Keep::default(), None, Duration::ZERO)
-                .with_bounds(&self.bounds)
+                .with_bounds(self.layout.bounds())
                 .with_joining(JOINING)
         };
         let writers = self.writers.entry((id, shard));
@@ -124,13 +122,9 @@ impl Archive {
     pub fn restored(&self) -> Result<Back, String> {
         let (disk, restored) = self.restore(None)?;
         let disk = Arc::new(disk);
-        let policy = Policy {
-            mode: Mode::Levels,
-            keep: Keep::default(),
-        };
-        let layout = Layout::with_bounds(self.bounds.clone()).map_err(|error| error.to_string())?;
+        let (policy, layout) = (Policy::default(), &self.layout);
         let segments = Segments::of(1 << 20);
-        let opened = store::open_shards_as(ServerId(1), &layout, disk, segments, 1, policy, 1);
+        let opened = store::open_shards_as(ServerId(1), layout, disk, segments, 1, policy, 1);
         let recovered = opened
             .and_then(store::Opened::load_shards)
             .map_err(|error| error.to_string())?;
@@ -151,33 +145,20 @@ impl Archive {
 
     /// The newest global snapshot that all shards are said to have there.
     pub fn claimed_snapshot(&self) -> u64 {
-        let first = self.snapshots.get(&ShardId(0));
-        let in_all = |number: &&u64| {
-            let mut shards = 0..=self.bounds.len() as u16;
-            shards.all(|shard| {
-                let known = self.snapshots.get(&ShardId(shard));
-                known.is_some_and(|known| known.contains(number))
-            })
-        };
-        let mut numbers = first.into_iter().flatten().rev();
-        numbers.find(in_all).copied().unwrap_or(0)
+        let mut known = self.snapshots.iter();
+        let whole = known.rfind(|(_, shards)| shards.len() == self.layout.shards());
+        whole.map_or(0, |(number, _)| *number)
     }
 }
 
 impl World {
     /// Orders take their time, and come back only to the life that gave them.
-    pub(super) fn order(&mut self, id: ServerId, shard: ShardId, life: u64, order: Box<Order>) {
+    pub(super) fn order(&mut self, id: ServerId, shard: ShardId, order: Order) {
         let delay = match order.work.lane() {
             Lane::Log => 5 + self.archive.random(60),
             Lane::Checkpoints => 20 + self.archive.random(400),
         };
-        let event = Event::Archive {
-            to: id,
-            shard,
-            life,
-            order,
-        };
-        self.schedule(delay, event);
+        self.post(delay, id, Arrival::Archive(shard, order));
     }
 
     /// Carries an order out; the storage may fail within.
@@ -185,7 +166,6 @@ impl World {
         &mut self,
         id: ServerId,
         shard: ShardId,
-        life: u64,
         order: Order,
     ) -> Result<(), Violation> {
         let (now_ms, healed) = (self.now_ms, self.network.healed);
@@ -207,28 +187,27 @@ impl World {
             self.check_archive()?;
         }
         let delay = 1 + self.archive.random(10);
-        self.tell(delay, (id, life), shard, Input::Archived(report));
+        self.tell(delay, id, shard, Input::Archived(report));
         Ok(())
     }
 
     /// All replicas of a server hear of a new global snapshot. Its number is the time.
     pub(super) fn begin_snapshot(&mut self, id: ServerId, after: u64) {
-        let (life, number) = (self.hosts[&id].life, self.now_ms.max(after + 1));
+        let number = self.now_ms.max(after + 1);
         for shard in (0..self.options.shards).map(ShardId) {
             // Messages between shards are to overtake it.
             let delay = self.archive.random(60);
-            self.tell(delay, (id, life), shard, Input::Snapshot(number));
+            self.tell(delay, id, shard, Input::Snapshot(number));
         }
     }
 
     /// Whoever leads the first shard takes a global snapshot now and then.
-    pub(super) fn order_snapshot(&mut self) -> Result<(), Violation> {
+    pub(super) fn order_snapshot(&mut self) {
         let pause = 100 + self.archive.random(500);
         self.schedule(pause, Event::Snapshot);
         if let Some(leader) = self.leader() {
             self.begin_snapshot(leader, 0);
         }
-        Ok(())
     }
 
     /// Remembers what a leader says of the archive.
@@ -241,8 +220,8 @@ impl World {
             self.report.coverage.count("archive-gap");
         }
         if status.snapshot > 0 {
-            let known = self.archive.snapshots.entry(shard).or_default();
-            known.insert(status.snapshot);
+            let known = self.archive.snapshots.entry(status.snapshot).or_default();
+            known.insert(shard);
         }
         if self.options.shards == 1 {
             self.archive.claimed = self.archive.claimed.max(status.index);
@@ -286,9 +265,7 @@ impl World {
     /// Whether the archive has all that was applied; true where there is none.
     pub(super) fn is_archived(&self) -> bool {
         (0..self.options.shards).map(ShardId).all(|shard| {
-            let leader = self.leader_of(shard);
-            let replica = leader.and_then(|id| self.hosts[&id].replicas.get(shard.place()));
-            replica.is_some_and(|replica| {
+            self.leading(shard).is_some_and(|replica| {
                 let status = replica.status().archive;
                 let whole = match self.options.shards {
                     1 => status.lag_entries == 0,
@@ -305,22 +282,17 @@ impl World {
         if !self.options.archive {
             return Ok(());
         }
-        let leader = self.leader().expect("they agree on one");
         self.check_archive()?;
         if self.options.shards > 1 {
             return Ok(());
         }
-        let Back {
-            restored,
-            mut machines,
-        } = self.archive.restored().map_err(Violation)?;
-        let machine = machines.swap_remove(0);
-        let live = self.hosts[&leader].replica().expect("it leads");
+        let Back { restored, machines } = self.archive.restored().map_err(Violation)?;
+        let live = self.leading(ShardId(0)).expect("they agree on one");
         let mut expected = live.machine().clone();
         let applied = expected.applied();
         // The restored one knows besides who belongs to the new cluster.
         expected.apply_members(applied + 1, &restored.members);
-        if restored.index != applied || machine != expected {
+        if restored.index != applied || machines[0] != expected {
             return Err(Violation(format!(
                 "the archive holds another state at {} than the cluster at {applied}",
                 restored.index

@@ -1,7 +1,7 @@
 //! Many seeds, on several threads.
 
 use super::{Coverage, Options, Report, run};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use strata::bugs::{self, Bug};
@@ -35,23 +35,15 @@ pub fn play(
     let next = AtomicU64::new(0);
     let ended = AtomicBool::new(false);
     let summary = Mutex::new(Summary::default());
-    let lock = || {
-        summary
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner())
-    };
     let work = || {
-        loop {
-            if ended.load(Ordering::Relaxed) || interrupted.load(Ordering::Relaxed) {
-                return;
-            }
+        while !ended.load(Ordering::Relaxed) && !interrupted.load(Ordering::Relaxed) {
             let at = next.fetch_add(1, Ordering::Relaxed);
             if at >= count {
                 return;
             }
             let seed = first + at;
             let report = one(seed);
-            let mut summary = lock();
+            let mut summary = summary.lock();
             summary.seeds += 1;
             summary.undecided += u64::from(report.undecided);
             summary.coverage.add(&report.coverage);
@@ -72,9 +64,7 @@ pub fn play(
             scope.spawn(work);
         }
     });
-    let mut summary = summary
-        .into_inner()
-        .unwrap_or_else(|poisoned| poisoned.into_inner());
+    let mut summary = summary.into_inner();
     summary.violations.sort_by_key(|report| report.seed);
     summary.elapsed = began.elapsed();
     summary

@@ -23,6 +23,7 @@ const REGISTERS: u64 = 2;
 const LISTS: u64 = 4;
 const TIMEOUT_MS: u64 = 1_500;
 
+#[derive(Default)]
 pub struct Clients {
     clients: Vec<Client>,
     waiting: BTreeMap<Ticket, Waiting>,
@@ -54,11 +55,16 @@ struct Waiting {
 struct Question {
     op: KvOp,
     session: Option<Session>,
-    /// `None`: nothing of it is in the history of the registers.
-    recorded: Option<Op>,
-    /// The value that it appends.
-    append: Option<i64>,
-    accounts: Option<accounts::Request>,
+    about: About,
+}
+
+/// What the answer to a question tells of.
+enum About {
+    Register(Op),
+    /// The append of this value.
+    Append(i64),
+    Accounts(accounts::Request),
+    Nothing,
 }
 
 struct Append {
@@ -85,14 +91,10 @@ impl Clients {
         };
         Self {
             clients: (0..count).map(client).collect(),
-            waiting: BTreeMap::new(),
             next_ticket: 1,
             next_process: count,
             next_value: 1,
-            events: Vec::new(),
-            appends: BTreeMap::new(),
-            accounts: Accounts::default(),
-            acknowledged: 0,
+            ..Self::default()
         }
     }
 }
@@ -127,10 +129,12 @@ impl Load for Clients {
         let question = match self.clients[client].doubtful.take() {
             Some(doubtful) if draw(4) > 0 => {
                 // However often that is, it must take effect once at the most.
-                let repeated = doubtful
-                    .append
-                    .and_then(|value| self.appends.get_mut(&value));
-                repeated.expect("an append").is_repeated = true;
+                if let About::Append(value) = doubtful.about {
+                    self.appends
+                        .get_mut(&value)
+                        .expect("it was asked")
+                        .is_repeated = true;
+                }
                 doubtful
             }
             _ => self.new_question(client, now_ms, draw),
@@ -159,14 +163,14 @@ impl Load for Clients {
         let Waiting {
             client, question, ..
         } = waiting;
-        if let Some(request) = question.accounts {
+        if let About::Accounts(request) = question.about {
             self.accounts.answered(request, &result);
         }
         let definite = result.as_ref().err().map(|error| error.definite);
         if definite.is_none() {
             self.acknowledged += 1;
         }
-        if let Some(value) = question.append
+        if let About::Append(value) = question.about
             && let Some(append) = self.appends.get_mut(&value)
         {
             append.fate = match (definite, append.is_repeated) {
@@ -180,7 +184,7 @@ impl Load for Clients {
             }
             return;
         }
-        let Some(op) = question.recorded else {
+        let About::Register(op) = question.about else {
             return;
         };
         let phase = match result {
@@ -226,25 +230,6 @@ impl Load for Clients {
     }
 }
 
-impl Question {
-    fn of(op: KvOp) -> Self {
-        Self {
-            op,
-            session: None,
-            recorded: None,
-            append: None,
-            accounts: None,
-        }
-    }
-
-    fn recorded(op: KvOp, recorded: Op) -> Self {
-        Self {
-            recorded: Some(recorded),
-            ..Self::of(op)
-        }
-    }
-}
-
 impl Clients {
     /// What a client asks for next; a third of the writes under its session.
     fn new_question(
@@ -253,36 +238,36 @@ impl Clients {
         now_ms: u64,
         draw: &mut dyn FnMut(u64) -> u64,
     ) -> Question {
-        let mut question = self.question(draw);
-        if let Some(op) = &question.recorded {
+        let (op, about) = self.question(draw);
+        if let About::Register(op) = &about {
             self.record(client, now_ms, Phase::Invoke, op.clone());
         }
-        if !question.op.is_read_only() && draw(3) == 0 {
+        let session = (!op.is_read_only() && draw(3) == 0).then(|| {
             let client = &mut self.clients[client];
             client.sequence += 1;
-            question.session = Some(Session {
+            Session {
                 client: ClientId::Chosen(client.session),
                 sequence: client.sequence,
-            });
-        }
-        question
+            }
+        });
+        Question { op, session, about }
     }
 
-    fn question(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> Question {
+    fn question(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (KvOp, About) {
         let register = draw(REGISTERS);
         let key = format!("r{register}");
         let name = Key::Int(register as i64);
         let value = self.next_value;
         self.next_value += 1;
         match draw(12) {
-            0..2 => Question::recorded(KvOp::Get { key }, Op::Read { key: name }),
+            0..2 => (KvOp::Get { key }, About::Register(Op::Read { key: name })),
             2..4 => {
                 let op = KvOp::Put {
                     key,
                     value: value.to_string(),
                 };
                 let value = Value::Int(value);
-                Question::recorded(op, Op::Write { key: name, value })
+                (op, About::Register(Op::Write { key: name, value }))
             }
             4 => {
                 let from = value - 1 - draw(6) as i64;
@@ -296,7 +281,7 @@ impl Clients {
                     from: Value::Int(from),
                     to: Value::Int(value),
                 };
-                Question::recorded(op, cas)
+                (op, About::Register(cas))
             }
             5..7 => {
                 let list = draw(LISTS);
@@ -306,25 +291,21 @@ impl Clients {
                     is_repeated: false,
                 };
                 self.appends.insert(value, append);
-                Question {
-                    append: Some(value),
-                    ..Question::of(KvOp::Append {
-                        key: format!("list{list}"),
-                        value: format!("{value} "),
-                    })
-                }
+                let op = KvOp::Append {
+                    key: format!("list{list}"),
+                    value: format!("{value} "),
+                };
+                (op, About::Append(value))
             }
             7..9 => {
                 let (op, request) = self.accounts.ask(draw);
-                Question {
-                    accounts: Some(request),
-                    ..Question::of(op)
-                }
+                (op, About::Accounts(request))
             }
-            _ => Question::of(KvOp::Put {
-                key: format!("fill{:04}", draw(2_000)),
-                value: "x".repeat(500 + draw(1_500) as usize),
-            }),
+            _ => {
+                let key = format!("fill{:04}", draw(2_000));
+                let value = "x".repeat(500 + draw(1_500) as usize);
+                (KvOp::Put { key, value }, About::Nothing)
+            }
         }
     }
 

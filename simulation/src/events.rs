@@ -14,37 +14,30 @@ use strata::types::{ServerId, ShardId};
 const CRASH_IN_IMAGE_WORK: u64 = 12;
 const CRASH_IN_SYNC: u64 = 400;
 
+/// A server from one start to its end: what is meant for an earlier process is void.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Process {
+    id: ServerId,
+    life: u64,
+}
+
+/// What comes to a process.
+pub enum Arrival {
+    /// From this process, which stood so when it sent it.
+    Message(Process, ShardId, Standing, Message),
+    /// Its storage finished something, or a client asks.
+    Input(ShardId, Input),
+    /// Its thread for images finished something.
+    ImageWork,
+    /// Its threads that archive have done something.
+    Archive(ShardId, Order),
+}
+
 pub enum Event {
     Tick(ServerId),
-    Deliver {
-        from: ServerId,
-        to: ServerId,
-        shard: ShardId,
-        message: Box<Message>,
-        standing: Standing,
-        link: (u64, u64),
-    },
-    /// Storage of a server finished something, or a client's request arrives; `life` tells its starts apart.
-    Input {
-        to: ServerId,
-        shard: ShardId,
-        life: u64,
-        input: Box<Input>,
-    },
-    /// The thread for images of a server finished something.
-    ImageWork {
-        to: ServerId,
-        life: u64,
-    },
+    Arrive(Process, Box<Arrival>),
     /// A global snapshot is ordered.
     Snapshot,
-    /// The threads that archive have done something.
-    Archive {
-        to: ServerId,
-        shard: ShardId,
-        life: u64,
-        order: Box<Order>,
-    },
     Client(usize),
     /// An amount travels from one shard to another.
     Purse,
@@ -67,12 +60,12 @@ pub enum Event {
 impl World {
     pub(super) fn happen(&mut self, event: Event) -> Result<(), Violation> {
         // A server that stands still takes what came meanwhile when it goes on.
-        if let Event::Tick(id)
-        | Event::Deliver { to: id, .. }
-        | Event::Input { to: id, .. }
-        | Event::ImageWork { to: id, .. } = &event
-        {
-            let id = *id;
+        let server = match &event {
+            Event::Tick(id) => Some(*id),
+            Event::Arrive(to, arrival) if !matches!(**arrival, Arrival::Archive(..)) => Some(to.id),
+            _ => None,
+        };
+        if let Some(id) = server {
             let until = self.hosts[&id].paused_until;
             if until > self.now_ms {
                 self.schedule(until - self.now_ms, event);
@@ -81,65 +74,16 @@ impl World {
             self.tell_time(id)?;
         }
         match event {
-            Event::Tick(id) => {
-                self.tell_time(id)?;
-                self.schedule(1, Event::Tick(id));
-            }
-            Event::Deliver {
-                from,
-                to,
-                shard,
-                message,
-                standing,
-                link,
-            } => {
-                // A message dies with the process at either end, as its connection would.
-                if self.link(from, to) == link
-                    && !self.network.is_cut(from, to)
-                    && self.hosts[&to].is_running()
-                {
-                    self.note(&[1, from.0, to.0, message.term().unwrap_or(0)]);
-                    self.watch(from, to, &message);
-                    self.step(
-                        to,
-                        shard,
-                        Input::Introduced {
-                            from,
-                            standing,
-                            message: *message,
-                        },
-                    )?;
+            Event::Tick(id) => self.schedule(1, Event::Tick(id)),
+            Event::Arrive(to, arrival) => {
+                if to == self.process(to.id) && self.hosts[&to.id].is_running() {
+                    self.arrive(to.id, *arrival)?;
                 }
             }
-            Event::Input {
-                to,
-                shard,
-                life,
-                input,
-            } => {
-                if self.is_same_process(to, life) {
-                    self.take(to, shard, *input)?;
-                }
-            }
-            Event::ImageWork { to, life } => {
-                if self.is_same_process(to, life) {
-                    self.image_work(to)?;
-                }
-            }
-            Event::Snapshot => self.order_snapshot()?,
-            Event::Archive {
-                to,
-                shard,
-                life,
-                order,
-            } => {
-                if self.is_same_process(to, life) {
-                    self.archive_work(to, shard, life, *order)?;
-                }
-            }
+            Event::Snapshot => self.order_snapshot(),
             Event::Client(client) => {
                 if !self.is_over && self.load.is_idle(client) {
-                    self.ask(client)?;
+                    self.ask(client);
                 }
                 self.schedule_within(1, 50, Event::Client(client));
             }
@@ -193,25 +137,46 @@ impl World {
         Ok(())
     }
 
-    fn ask(&mut self, client: usize) -> Result<(), Violation> {
+    fn arrive(&mut self, to: ServerId, arrival: Arrival) -> Result<(), Violation> {
+        match arrival {
+            Arrival::Message(sender, shard, standing, message) => {
+                // A message dies with the process at either end, as its connection would.
+                let from = sender.id;
+                if sender != self.process(from) || self.network.is_cut(from, to) {
+                    return Ok(());
+                }
+                self.note(&[1, from.0, to.0, message.term().unwrap_or(0)]);
+                self.watch(from, to, &message);
+                let input = Input::Introduced {
+                    from,
+                    standing,
+                    message,
+                };
+                self.step(to, shard, input)
+            }
+            Arrival::Input(shard, input) => self.take(to, shard, input),
+            Arrival::ImageWork => self.image_work(to),
+            Arrival::Archive(shard, order) => self.archive_work(to, shard, order),
+        }
+    }
+
+    fn ask(&mut self, client: usize) {
         let ids = self.ids();
         let rng = &mut self.rng;
         let mut draw = |below: u64| rng.next_u64() % below;
         let asked = self.load.ask(client, &ids, self.now_ms, &mut draw);
         let Some((server, ticket, request)) = asked else {
-            return Ok(());
+            return;
         };
         if !self.hosts[&server].is_running() {
             // Nobody listens: certainly not done.
             let error = ApiError::new("refused", true, "");
             self.load.answered(ticket, Err(error), self.now_ms);
-            return Ok(());
+            return;
         }
-        let life = self.hosts[&server].life;
         let delay = self.random(3);
         let input = Input::Request { ticket, request };
-        self.tell(delay, (server, life), ShardId::default(), input);
-        Ok(())
+        self.tell(delay, server, ShardId::default(), input);
     }
 
     /// Any server takes the request; one that is off never answers.
@@ -226,8 +191,7 @@ impl World {
             stale: false,
             timeout_ms: Some(1_500),
         };
-        let life = self.hosts[&to].life;
-        self.tell(1, (to, life), shard, Input::Request { ticket, request });
+        self.tell(1, to, shard, Input::Request { ticket, request });
     }
 
     /// All shards of a server take the same.
@@ -252,40 +216,27 @@ impl World {
         self.step_all(id, || Input::Tick { now_ms })
     }
 
-    /// The replica of a shard in this process gets an input after so many milliseconds.
-    pub(super) fn tell(
-        &mut self,
-        delay_ms: u64,
-        (to, life): (ServerId, u64),
-        shard: ShardId,
-        input: Input,
-    ) {
-        let input = Box::new(input);
-        let event = Event::Input {
-            to,
-            shard,
-            life,
-            input,
-        };
-        self.schedule(delay_ms, event);
+    /// The replica of a shard gets an input after so many milliseconds.
+    pub(super) fn tell(&mut self, delay_ms: u64, to: ServerId, shard: ShardId, input: Input) {
+        self.post(delay_ms, to, Arrival::Input(shard, input));
     }
 
-    /// Whether the process is there that this was meant for.
-    fn is_same_process(&self, id: ServerId, life: u64) -> bool {
-        self.hosts[&id].life == life && self.hosts[&id].is_running()
+    /// Something comes to the process that this server has now, if it lives so long.
+    pub(super) fn post(&mut self, delay_ms: u64, to: ServerId, arrival: Arrival) {
+        self.schedule(delay_ms, Event::Arrive(self.process(to), Box::new(arrival)));
+    }
+
+    pub(super) fn process(&self, id: ServerId) -> Process {
+        let life = self.hosts[&id].life;
+        Process { id, life }
     }
 
     /// What storage finished may have been broken off by a crash.
     fn take(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
-        if !matches!(input, Input::Stored { .. })
-            || self.network.healed
-            || self.random(CRASH_IN_SYNC) > 0
-        {
-            return self.step(id, shard, input);
+        let may_crash = matches!(input, Input::Stored { .. }) && !self.network.healed;
+        if may_crash && self.random(CRASH_IN_SYNC) == 0 {
+            self.fail_disk_within(id, 2, "crash-in-sync");
         }
-        self.report.coverage.count("crash-in-sync");
-        let after = 1 + self.random(2);
-        self.host(id).fail_disk(Some(after));
         self.step(id, shard, input)
     }
 
@@ -293,9 +244,7 @@ impl World {
         let faulty = !self.network.healed && self.random(CRASH_IN_IMAGE_WORK) == 0;
         let dangerous = self.hosts[&id].image_work().filter(|_| faulty);
         if let Some(name) = dangerous {
-            self.report.coverage.count(name);
-            let after = 1 + self.random(14);
-            self.host(id).fail_disk(Some(after));
+            self.fail_disk_within(id, 14, name);
         }
         let coverage = &mut self.report.coverage;
         let host = self.hosts.get_mut(&id).expect("a server");
@@ -305,13 +254,11 @@ impl World {
                     host.fail_disk(None);
                 }
                 if let Some(takes_ms) = next {
-                    let life = host.life;
-                    self.schedule(takes_ms, Event::ImageWork { to: id, life });
+                    self.post(takes_ms, id, Arrival::ImageWork);
                 }
                 // The answer takes its way: a crash may come before it.
-                let life = self.hosts[&id].life;
                 let delay = 1 + self.random(10);
-                self.tell(delay, (id, life), shard, input);
+                self.tell(delay, id, shard, input);
                 Ok(())
             }
             Ok(None) => Ok(()),

@@ -62,11 +62,7 @@ impl World {
                 let until = self.now_ms + 20 + self.random(1_500);
                 self.host(one).paused_until = until;
             }
-            8 => {
-                self.report.coverage.count("disk-error");
-                let after = 1 + self.random(4);
-                self.host(one).fail_disk(Some(after));
-            }
+            8 => self.fail_disk_within(one, 4, "disk-error"),
             9 => {
                 self.report.coverage.count("hand-over");
                 self.admin(Admin::Transfer(None))?;
@@ -76,14 +72,18 @@ impl World {
         Ok(())
     }
 
+    /// One of the next so many changes of a server's disk fails, and all after it.
+    pub(super) fn fail_disk_within(&mut self, id: ServerId, changes: u64, path: &'static str) {
+        self.report.coverage.count(path);
+        let after = 1 + self.random(changes);
+        self.host(id).fail_disk(Some(after));
+    }
+
     /// An operator changes the membership, by what the leader says it is.
     fn change_members(&mut self, one: ServerId) -> Result<(), Violation> {
-        let Some(members) = self.membership() else {
+        let Some(members) = self.membership().filter(|members| !members.is_joint()) else {
             return Ok(());
         };
-        if members.is_joint() {
-            return Ok(());
-        }
         let spare = self.ids().into_iter().find(|id| !members.contains(*id));
         let change = match (spare, members.voters.contains(&one)) {
             (Some(spare), true) if self.random(2) == 0 => {
@@ -144,9 +144,7 @@ impl World {
 
     /// The membership as the leader has it.
     pub(super) fn membership(&self) -> Option<Membership> {
-        let leader = self.leader()?;
-        let replica = self.hosts[&leader].replica()?;
-        Some(replica.raft().members().clone())
+        Some(self.leading(ShardId(0))?.raft().members().clone())
     }
 
     /// What an error of a host means: the fault that was asked for, or a violation.

@@ -1,6 +1,7 @@
 //! What ends a run and judges it: everything is healed, the cluster must go on, and what it holds must be right.
 
 use super::invariants::Violation;
+use super::load::Load;
 use super::purses::Purses;
 use super::world::World;
 use std::collections::BTreeSet;
@@ -13,26 +14,15 @@ impl World {
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
         self.heal()?;
         let target = self.load.acknowledged() + PROGRESS;
-        let end = self.now_ms + self.options.heal_ms;
-        self.until(end, move |world| {
-            world.load.acknowledged() >= target && world.agree()
-        })?;
+        let went_on = self.settle("no progress after everything was healed", |load| {
+            load.acknowledged() >= target
+        });
         self.report.acknowledged = self.load.acknowledged();
-        if self.load.acknowledged() < target || !self.agree() {
-            return Err(Violation(format!(
-                "no progress after everything was healed: {}",
-                self.describe()
-            )));
-        }
+        went_on?;
         self.load.wind_up();
-        let end = self.now_ms + self.options.heal_ms;
-        self.until(end, |world| world.load.is_done() && world.agree())?;
-        if !self.load.is_done() || !self.agree() {
-            return Err(Violation(format!(
-                "what was asked in the end found no end: {}",
-                self.describe()
-            )));
-        }
+        self.settle("what was asked in the end found no end", |load| {
+            load.is_done()
+        })?;
         self.report.acknowledged = self.load.acknowledged();
         self.is_over = true;
         let end = self.now_ms + self.options.heal_ms;
@@ -40,9 +30,8 @@ impl World {
         if !self.is_archived() {
             let described = self.describe();
             let archives = (0..self.options.shards).map(|shard| {
-                let leader = self.leader_of(ShardId(shard))?;
-                let replica = self.hosts[&leader].replicas.get(usize::from(shard))?;
-                Some((leader, replica.status().archive))
+                let replica = self.leading(ShardId(shard))?;
+                Some((replica.raft().id(), replica.status().archive))
             });
             let archives: Vec<_> = archives.collect();
             return Err(Violation(format!(
@@ -51,6 +40,20 @@ impl World {
         }
         self.check_archived_state()?;
         self.check_end()
+    }
+
+    /// Waits until this holds of the clients, and the servers agree.
+    fn settle(
+        &mut self,
+        otherwise: &str,
+        holds: impl Fn(&dyn Load) -> bool,
+    ) -> Result<(), Violation> {
+        let settled = |world: &Self| holds(world.load.as_ref()) && world.agree();
+        self.until(self.now_ms + self.options.heal_ms, settled)?;
+        match settled(self) {
+            true => Ok(()),
+            false => Err(Violation(format!("{otherwise}: {}", self.describe()))),
+        }
     }
 
     fn check_end(&mut self) -> Result<(), Violation> {
@@ -81,14 +84,9 @@ impl World {
         self.report
             .coverage
             .add_to("between-shards", self.purses.moved);
-        let machine = states[0];
-        match self.load.judge(machine) {
-            Some(result) => result,
-            None => {
-                self.report.undecided = true;
-                Ok(())
-            }
-        }
+        let verdict = self.load.judge(states[0]);
+        self.report.undecided = verdict.is_none();
+        verdict.unwrap_or(Ok(()))
     }
 
     pub(super) fn heal(&mut self) -> Result<(), Violation> {

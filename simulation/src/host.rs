@@ -13,7 +13,7 @@ use strata::archive::Order;
 use strata::bugs::{Bug, planted};
 use strata::checkpoint::chain::Mode;
 use strata::checkpoint::lazy::Rest;
-use strata::checkpoint::{CheckpointError, Checkpoints, Keep, Policy};
+use strata::checkpoint::{CheckpointError, Checkpoints, Policy};
 use strata::disk::{CrashRng, SimDisk};
 use strata::log::{DeltaLog, LogError, Segments};
 use strata::raft::{self, Message};
@@ -62,7 +62,7 @@ pub struct Host {
 
 /// What a step led to.
 #[derive(Default)]
-pub struct Outcome {
+pub struct Consequences {
     pub send: Vec<(ServerId, Message)>,
     /// Inputs for the replica of a shard, which come back from storage, or from another shard, after so many milliseconds.
     pub later: Vec<(u64, ShardId, Input)>,
@@ -82,18 +82,6 @@ pub enum HostError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Impossible(#[from] raft::Impossible),
-}
-
-impl From<LogError> for HostError {
-    fn from(error: LogError) -> Self {
-        HostError::Store(error.into())
-    }
-}
-
-impl From<CheckpointError> for HostError {
-    fn from(error: CheckpointError) -> Self {
-        HostError::Store(error.into())
-    }
 }
 
 impl HostError {
@@ -182,10 +170,7 @@ impl Host {
     /// starts by the time, so that a server that lost its disk does not take its own old commands for new ones.
     pub fn start(&mut self, now_ms: u64) -> Result<u64, HostError> {
         self.life += 1;
-        let policy = Policy {
-            mode: self.config.mode,
-            keep: Keep::default(),
-        };
+        let policy = Policy::default();
         let disk = Arc::new(self.disk.clone());
         let (id, layout) = (self.config.raft.id, &self.layout);
         let opened = store::open_shards_as(id, layout, disk, self.segments, now_ms + 1, policy, 1)?;
@@ -294,12 +279,12 @@ impl Host {
     }
 
     /// Steps the replica and does what it asks of storage. Storage answers later, and a crash may come before.
-    pub fn step(&mut self, shard: ShardId, input: Input) -> Result<Outcome, HostError> {
+    pub fn step(&mut self, shard: ShardId, input: Input) -> Result<Consequences, HostError> {
         if matches!(input, Input::Stored { .. })
             && let Some(log) = &mut self.log
         {
             // The sync ends now: a crash before this moment loses what was appended, or a part of it.
-            log.sync()?;
+            log.sync().map_err(StoreError::from)?;
         }
         // A little of what nobody asked for is loaded with every step.
         self.rests.retain(Rest::load_next);
@@ -311,7 +296,7 @@ impl Host {
             effects.extend(replica.step(follows)?);
         }
         effects.extend(replica.checkpoint_if_due());
-        let mut outcome = Outcome::default();
+        let mut outcome = Consequences::default();
         if was_sound && replica.broken().is_some() {
             outcome.coverage.count("state-lost");
         }
@@ -325,8 +310,8 @@ impl Host {
         &mut self,
         shard: ShardId,
         effect: Effect,
-        outcome: &mut Outcome,
-    ) -> Result<(), HostError> {
+        outcome: &mut Consequences,
+    ) -> Result<(), StoreError> {
         let captures = &mut self.captures[shard.place()];
         let log = self.log.as_mut().expect("a running host has a log");
         match effect {
@@ -440,7 +425,7 @@ impl Host {
             Effect::Install { .. } => &["install-delta"],
             _ => &[],
         };
-        let input = images::write(checkpoints, effect, 0, None)?;
+        let input = images::write(checkpoints, effect, 0, None).map_err(StoreError::from)?;
         self.committed |= matches!(input, Input::CheckpointWritten { .. });
         if !matches!(
             input,

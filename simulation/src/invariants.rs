@@ -1,21 +1,15 @@
 //! What must hold at every step (Raft, figure 3).
 
 use std::collections::BTreeMap;
-use std::fmt;
 use strata::machine::Command;
 use strata::raft::Role;
 use strata::replica::Replica;
 use strata::types::{ClusterId, Index, ServerId, Term};
 
 /// A property that did not hold.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct Violation(pub String);
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 /// What was seen so far, over all servers and all their lives.
 #[derive(Default)]

@@ -4,8 +4,7 @@
 use super::invariants::Violation;
 use std::io;
 use std::sync::Arc;
-use strata::checkpoint::chain::Mode;
-use strata::checkpoint::{Keep, Policy};
+use strata::checkpoint::Policy;
 use strata::disk::{Disk, SimDisk};
 use strata::log::{self, Segments};
 use strata::shards::Layout;
@@ -20,10 +19,7 @@ pub fn try_all(
     segments: Segments,
 ) -> Result<(), Violation> {
     let refused = |what: &str, server: ServerId, copy: SimDisk| {
-        let policy = Policy {
-            mode: Mode::Levels,
-            keep: Keep::default(),
-        };
+        let policy = Policy::default();
         match store::open_shards_as(server, layout, Arc::new(copy), segments, 0, policy, 1) {
             Err(StoreError::Log(log::LogError::Io { source, .. })) => {
                 Err(Violation(format!("{server} on a copy {what}: {source}")))
@@ -33,20 +29,14 @@ pub fn try_all(
         }
     };
     refused("of another's folder", ServerId(server.0 + 1), disk.fork())?;
-    let last = |copy: &SimDisk| -> io::Result<String> {
-        let files = copy.list(log::FOLDER)?;
-        let last = files.last().ok_or(io::ErrorKind::NotFound)?;
-        Ok(format!("{}/{last}", log::FOLDER))
-    };
     let failed = |error: io::Error| Violation(format!("{server} left no log: {error}"));
+    let last = disk.list(log::FOLDER).map_err(failed)?.pop();
+    let last = last.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))?;
+    let last = format!("{}/{last}", log::FOLDER);
     let copy = disk.fork();
-    last(&copy)
-        .and_then(|file| copy.remove(&file))
-        .map_err(failed)?;
+    copy.remove(&last).map_err(failed)?;
     refused("without the last segment of the log", server, copy)?;
     let copy = disk.fork();
-    last(&copy)
-        .and_then(|file| copy.create(&file))
-        .map_err(failed)?;
+    copy.create(&last).map_err(failed)?;
     refused("whose last segment was emptied", server, copy)
 }

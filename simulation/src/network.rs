@@ -14,13 +14,8 @@ pub struct Network {
     /// Everything works from now on.
     pub healed: bool,
     second: u64,
-    sent: u64,
-}
-
-/// When the copies of a message arrive, in milliseconds from now; none: it is lost.
-pub struct Delivery {
-    pub delays: Vec<u64>,
-    pub storm: bool,
+    /// Messages in this second.
+    pub sent: u64,
 }
 
 impl Network {
@@ -60,7 +55,8 @@ impl Network {
         }
     }
 
-    pub fn send(&mut self, now_ms: u64, rng: &mut Pcg64Mcg) -> Delivery {
+    /// When the copies of a message arrive, in milliseconds from now; none: it is lost.
+    pub fn send(&mut self, now_ms: u64, rng: &mut Pcg64Mcg) -> Vec<u64> {
         if now_ms / 1_000 != self.second {
             (self.second, self.sent) = (now_ms / 1_000, 0);
         }
@@ -71,15 +67,11 @@ impl Network {
             (false, 4..7) => 2,
             _ => 1,
         };
-        let delays = (0..copies)
+        (0..copies)
             .map(|_| {
                 let slow = !self.healed && draw(100) < 5;
                 1 + draw(if slow { 400 } else { 8 })
             })
-            .collect();
-        Delivery {
-            delays,
-            storm: self.sent > STORM,
-        }
+            .collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Report;
 use super::archive::Archive;
-use super::events::Event;
+use super::events::{Arrival, Event};
 use super::host::Host;
 use super::invariants::{Invariants, Violation};
 use super::load::Load;
@@ -11,7 +11,7 @@ use super::options::Options;
 use super::purses::{self, Purses};
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use strata::raft::{Message, Role, TransferResult};
 use strata::replica::{Input, Replica};
 use strata::types::{ServerId, ShardId};
@@ -44,17 +44,12 @@ pub struct World {
 
 impl World {
     pub fn new(seed: u64, options: Options, load: Box<dyn Load>) -> Self {
-        let members: BTreeSet<ServerId> = (1..=options.servers).map(ServerId).collect();
         let all = (1..=options.servers + options.spares).map(ServerId);
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let hosts = all
             .map(|id| {
-                let members = if members.contains(&id) {
-                    members.clone()
-                } else {
-                    BTreeSet::new()
-                };
-                let mut host = Host::new(id, members, seed, &options);
+                let members = (1..=options.servers).filter(|_| id.0 <= options.servers);
+                let mut host = Host::new(id, members.map(ServerId).collect(), seed, &options);
                 host.drift = (rng.next_u64() % 61) as i64 - 30;
                 (id, host)
             })
@@ -125,16 +120,17 @@ impl World {
         stop: impl Fn(&Self) -> bool,
     ) -> Result<(), Violation> {
         while !stop(self) {
-            let Some(((time, order), event)) = self.queue.pop_first() else {
+            let Some(next) = self.queue.first_entry() else {
                 return Ok(());
             };
+            let (time, _) = *next.key();
             if time > end_ms {
-                self.queue.insert((time, order), event);
                 self.now_ms = end_ms;
                 return Ok(());
             }
             self.now_ms = time;
             self.report.events += 1;
+            let event = next.remove();
             self.happen(event)?;
         }
         Ok(())
@@ -164,13 +160,12 @@ impl World {
             others = vec![others[one]];
         }
         for by in others {
-            let delay = 1 + self.random(10);
             let suspect = Event::Suspect {
                 by,
                 server,
                 wrongly,
             };
-            self.schedule(delay, suspect);
+            self.schedule_within(1, 10, suspect);
         }
     }
 
@@ -212,20 +207,19 @@ impl World {
                 return self.stopped_by(id, error, power);
             }
         };
-        let life = host.life;
         self.report.coverage.add(&outcome.coverage);
         for (to, message) in outcome.send {
             self.send(id, to, shard, message)?;
         }
         for (delay_ms, shard, input) in outcome.later {
             let delay = delay_ms + self.random(8);
-            self.tell(delay, (id, life), shard, input);
+            self.tell(delay, id, shard, input);
         }
         if let Some(takes_ms) = outcome.image_work {
-            self.schedule(takes_ms, Event::ImageWork { to: id, life });
+            self.post(takes_ms, id, Arrival::ImageWork);
         }
         for (shard, order) in outcome.archive {
-            self.order(id, shard, life, Box::new(order));
+            self.order(id, shard, order);
         }
         if let Some(after) = outcome.snapshot_after {
             self.begin_snapshot(id, after);
@@ -267,31 +261,21 @@ impl World {
         if !self.hosts.contains_key(&to) {
             return Ok(());
         }
-        let link = self.link(from, to);
         let standing = self.hosts[&from].replicas[shard.place()].standing();
-        let delivery = self.network.send(self.now_ms, &mut self.rng);
-        if delivery.storm {
+        let delays = self.network.send(self.now_ms, &mut self.rng);
+        if self.network.sent > STORM {
             return Err(Violation(format!(
                 "more than {STORM} messages within a second; the last one {from} to {to}: {message:?}"
             )));
         }
-        match delivery.delays.len() {
+        match delays.len() {
             0 => self.report.coverage.count("lost"),
             1 => {}
             _ => self.report.coverage.count("doubled"),
         }
-        for delay in delivery.delays {
-            self.schedule(
-                delay,
-                Event::Deliver {
-                    from,
-                    to,
-                    shard,
-                    message: Box::new(message.clone()),
-                    standing,
-                    link,
-                },
-            );
+        for delay in delays {
+            let arrival = Arrival::Message(self.process(from), shard, standing, message.clone());
+            self.post(delay, to, arrival);
         }
         Ok(())
     }
@@ -312,32 +296,23 @@ impl World {
                     _ => "transfer-resumed",
                 });
             }
-            Message::Chunk { .. } => {
-                let before = self.transfers.insert(to, from);
-                if before.is_some_and(|other| other != from) {
-                    self.transfers.insert(to, from);
-                }
-            }
+            Message::Chunk { .. } => _ = self.transfers.insert(to, from),
             _ => {}
         }
     }
 
-    /// Changes when either end restarts.
-    pub(super) fn link(&self, from: ServerId, to: ServerId) -> (u64, u64) {
-        (self.hosts[&from].life, self.hosts[&to].life)
-    }
-
     /// Who leads the highest term, of the first shard.
     pub fn leader(&self) -> Option<ServerId> {
-        self.leader_of(ShardId(0))
+        Some(self.leading(ShardId(0))?.raft().id())
     }
 
-    pub fn leader_of(&self, shard: ShardId) -> Option<ServerId> {
-        let leaders = self.hosts.iter().filter_map(|(&id, host)| {
-            let raft = host.replicas.get(shard.place())?.raft();
-            (raft.role() == Role::Leader).then_some((raft.term(), id))
-        });
-        leaders.max().map(|(_, id)| id)
+    /// The replica of a shard that leads the highest term.
+    pub fn leading(&self, shard: ShardId) -> Option<&Replica> {
+        self.hosts
+            .values()
+            .filter_map(|host| host.replicas.get(shard.place()))
+            .filter(|replica| replica.raft().role() == Role::Leader)
+            .max_by_key(|replica| replica.raft().term())
     }
 
     pub fn host(&mut self, id: ServerId) -> &mut Host {
