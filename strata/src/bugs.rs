@@ -4,48 +4,7 @@
 //! Compiled in only with the cargo feature `bugs`; one at a time, chosen by name (`shakedown sim --bug NAME`). In the
 //! code a bug is one condition, [`planted`], at the place where the pattern sits.
 
-/// A bug of the catalogue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub enum Bug {
-    TruncateBeforeManifest = 1,
-    LogAndCheckpointApart,
-    OfferNeverRepeated,
-    ImageNewerThanItsIndex,
-    DedupNotInImage,
-    MembersNotInImage,
-    ImageWithoutData,
-    UnknownTermMatches,
-    NewPagesMissing,
-    ReachableBaseRemoved,
-    DeltaMissesFirstIndex,
-    InputsRemovedBeforeManifest,
-    ManifestNotSynced,
-    CheckpointNotSynced,
-    VoteNotStored,
-    AckBeforeSync,
-    ReadWithoutRound,
-    ReadBeforeFirstCommit,
-    TruncateWithoutConflict,
-    RetryAppliedTwice,
-    VoteForShorterLog,
-    AckBeforeReplication,
-    TornTailTrusted,
-    FailedSyncTrusted,
-    SecondVoteInHaste,
-    MessageTakenTwice,
-    MessageForgottenEarly,
-    LogGapUnnoticed,
-    FullWindowKept,
-    SnapshotOvertaken,
-    ForgottenBeforeSnapshot,
-    PartWithoutIncrements,
-    WritesWaitTooLong,
-    BrokenPartServed,
-    ChangedPageLetGo,
-    LineageNotTakenOver,
-    EntrySkipped,
-}
+use std::sync::atomic::{AtomicU8, Ordering};
 
 /// What the catalogue says of a bug.
 pub struct Entry {
@@ -58,7 +17,14 @@ pub struct Entry {
 }
 
 macro_rules! catalogue {
-    ($($bug:ident, $name:literal, $what:literal, $source:literal;)*) => {
+    ($($bug:ident $(= $number:literal)?, $name:literal, $what:literal, $source:literal;)*) => {
+        /// A bug of the catalogue.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[repr(u8)]
+        pub enum Bug {
+            $(#[doc = $what] $bug $(= $number)?,)*
+        }
+
         /// All of them.
         pub const CATALOGUE: &[Entry] = &[
             $(Entry { bug: Bug::$bug, name: $name, what: $what, source: $source },)*
@@ -67,7 +33,7 @@ macro_rules! catalogue {
 }
 
 catalogue! {
-    TruncateBeforeManifest, "truncate-before-manifest",
+    TruncateBeforeManifest = 1, "truncate-before-manifest",
         "the log is cut when a checkpoint begins, not when it is durable", "RedisRaft #43";
     LogAndCheckpointApart, "log-and-checkpoint-apart",
         "after a crash between image and log mark, the old log is taken as it is", "TiKV #12618, curvine #1551";
@@ -148,40 +114,19 @@ pub fn by_name(name: &str) -> Option<&'static Entry> {
     CATALOGUE.iter().find(|entry| entry.name == name)
 }
 
-#[cfg(any(feature = "bugs", debug_assertions))]
-mod choice {
-    use super::Bug;
-    use std::sync::atomic::{AtomicU8, Ordering};
+/// Whether this build has planted bugs. If not, the compiler removes them with their conditions.
+pub(crate) const ARE_BUILT: bool = cfg!(any(feature = "bugs", debug_assertions));
 
-    static CHOSEN: AtomicU8 = AtomicU8::new(0);
+static CHOSEN: AtomicU8 = AtomicU8::new(0);
 
-    /// Whether this bug is the chosen one.
-    #[inline]
-    pub fn planted(bug: Bug) -> bool {
-        CHOSEN.load(Ordering::Relaxed) == bug as u8
-    }
-
-    /// Chooses a bug for this whole process, or none. False if this build has none.
-    pub fn plant(bug: Option<Bug>) -> bool {
-        CHOSEN.store(bug.map_or(0, |bug| bug as u8), Ordering::Relaxed);
-        true
-    }
+/// Whether this bug is the chosen one.
+#[inline(always)]
+pub fn planted(bug: Bug) -> bool {
+    ARE_BUILT && CHOSEN.load(Ordering::Relaxed) == bug as u8
 }
 
-#[cfg(not(any(feature = "bugs", debug_assertions)))]
-mod choice {
-    use super::Bug;
-
-    /// Whether this bug is the chosen one: this build has none.
-    #[inline(always)]
-    pub const fn planted(_: Bug) -> bool {
-        false
-    }
-
-    /// Chooses a bug for this whole process, or none. False if this build has none.
-    pub fn plant(bug: Option<Bug>) -> bool {
-        bug.is_none()
-    }
+/// Chooses a bug for this whole process, or none. False if this build has none.
+pub fn plant(bug: Option<Bug>) -> bool {
+    CHOSEN.store(bug.map_or(0, |bug| bug as u8), Ordering::Relaxed);
+    ARE_BUILT || bug.is_none()
 }
-
-pub use choice::{plant, planted};

@@ -171,7 +171,7 @@ pub struct Serve {
 }
 
 fn bug(name: &str) -> Result<Bug, String> {
-    if !cfg!(any(feature = "bugs", debug_assertions)) {
+    if !bugs::ARE_BUILT {
         return Err("this build has no planted bugs; build it with --features bugs".into());
     }
     bugs::by_name(name)
