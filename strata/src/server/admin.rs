@@ -1,6 +1,5 @@
 //! What operators ask over HTTP: `POST /admin/members`, `/admin/transfer`, `/admin/snapshot` and `/admin/durable` of [`crate::api`].
 
-use super::core::Job;
 use super::http::{Body, Door, bad_request};
 use super::snapshots;
 use crate::api::{
@@ -8,7 +7,7 @@ use crate::api::{
 };
 use crate::archive::stock;
 use crate::raft::Change;
-use crate::replica::{Admin, MAX_ADMIN_TIMEOUT_MS};
+use crate::replica::{Admin, Input, MAX_ADMIN_TIMEOUT_MS};
 use crate::types::{ClusterId, ServerId, ShardId};
 use axum::Json;
 use axum::extract::State;
@@ -149,12 +148,12 @@ async fn ask(
     let timeout_ms = timeout_ms.min(MAX_ADMIN_TIMEOUT_MS);
     door.must_be_ready()?;
     let patience = Duration::from_millis(timeout_ms) + LAST_RESORT;
-    let job = |reply| Job::Admin {
+    let input = |ticket| Input::Admin {
+        ticket,
         request,
         timeout_ms,
-        reply,
     };
-    door.ask(shard, None, patience, job).await.map(Json)
+    door.ask(shard, None, patience, input).await.map(Json)
 }
 
 #[cfg(test)]

@@ -26,24 +26,18 @@ const REMIND: Duration = Duration::from_secs(60);
 
 type Orders = Sender<(ShardId, Box<Order>)>;
 
-/// Hands orders to the threads; nothing where there is no archive.
-#[derive(Clone)]
-pub struct ArchiveThreads(Option<Lanes>);
-
-#[derive(Clone)]
-struct Lanes {
+/// Hands orders to the threads. Without an archive there are no threads, and no orders.
+#[derive(Clone, Default)]
+pub struct ArchiveThreads {
     log: Arc<[Orders]>,
     checkpoints: Arc<[Orders]>,
 }
 
 impl ArchiveThreads {
     pub fn carry_out(&self, shard: ShardId, order: Box<Order>) {
-        let Some(lanes) = &self.0 else {
-            return;
-        };
         let threads = match order.work.lane() {
-            Lane::Log => &lanes.log,
-            Lane::Checkpoints => &lanes.checkpoints,
+            Lane::Log => &self.log,
+            Lane::Checkpoints => &self.checkpoints,
         };
         // The threads end only with the process.
         let _ = threads[shard.place() % threads.len()].send((shard, order));
@@ -53,7 +47,7 @@ impl ArchiveThreads {
 /// Opens the archive, and asks nobody yet. What can't be an archive, for want of credentials above all, is refused.
 pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThreads, ServerError> {
     let Some(settings) = &config.archive_to else {
-        return Ok(ArchiveThreads(None));
+        return Ok(ArchiveThreads::default());
     };
     let refused = |error: crate::archive::ArchiveError| ServerError::Stopped(error.to_string());
     let place = Place::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(refused)?;
@@ -94,10 +88,10 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
         let threads = (0..threads).map(|_| start(name, rate, patience));
         threads.collect::<Result<Arc<[_]>, _>>()
     };
-    Ok(ArchiveThreads(Some(Lanes {
+    Ok(ArchiveThreads {
         log: all("archive-log", None, Duration::ZERO)?,
         checkpoints: all("archive", Some(rate), PATIENCE)?,
-    })))
+    })
 }
 
 /// Tells the server's log of an archive that fails or has stopped.

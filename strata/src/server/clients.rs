@@ -62,7 +62,7 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 /// Where clients connect.
 pub struct Port {
     listener: TcpListener,
-    places: Arc<Places>,
+    pub places: Arc<Places>,
     /// For those that are told that there is no room. When these are taken too, clients wait to be accepted.
     refusals: Arc<Semaphore>,
 }
@@ -70,7 +70,7 @@ pub struct Port {
 /// What is known of all connections.
 pub struct Places {
     free: Arc<Semaphore>,
-    limit: usize,
+    pub limit: usize,
     patience: Patience,
     taken: Mutex<Taken>,
     pub refused: AtomicU64,
@@ -96,12 +96,13 @@ pub struct Line {
     pub patience: Patience,
 }
 
+/// For what, and since when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waits {
     /// For a request to begin.
-    Idle { since: Instant },
+    Idle(Instant),
     /// For the rest of a request's head.
-    Head { since: Instant },
+    Head(Instant),
     /// For nobody: a request is worked on.
     Busy,
 }
@@ -136,10 +137,6 @@ impl Port {
             places: Arc::new(places),
             refusals: Arc::new(Semaphore::new(shares.refused)),
         }
-    }
-
-    pub fn places(&self) -> Arc<Places> {
-        self.places.clone()
     }
 
     /// Tells a client that there is no room.
@@ -204,10 +201,6 @@ async fn say_no_room(mut stream: TcpStream, message: String) -> io::Result<()> {
 }
 
 impl Places {
-    pub fn limit(&self) -> usize {
-        self.limit
-    }
-
     pub fn taken(&self) -> usize {
         self.limit - self.free.available_permits()
     }
@@ -234,7 +227,10 @@ impl Places {
         // Without it, answers wait for acknowledgements; with an error, they merely do.
         let _ = stream.set_nodelay(true);
         let (sender, stay) = oneshot::channel();
-        let line = Line::new(self.patience);
+        let line = Line {
+            state: Arc::new(Mutex::new(Waits::Idle(Instant::now()))),
+            patience: self.patience,
+        };
         let mut taken = self.taken.lock();
         taken.next += 1;
         let number = taken.next;
@@ -275,22 +271,7 @@ impl Places {
     }
 }
 
-impl Waits {
-    fn idle() -> Self {
-        Waits::Idle {
-            since: Instant::now(),
-        }
-    }
-}
-
 impl Line {
-    fn new(patience: Patience) -> Self {
-        Self {
-            state: Arc::new(Mutex::new(Waits::idle())),
-            patience,
-        }
-    }
-
     /// A request has arrived; the connection waits for nobody until the value is dropped.
     pub fn work(&self) -> Working {
         *self.state.lock() = Waits::Busy;
@@ -300,24 +281,22 @@ impl Line {
     /// Bytes arrived.
     fn heard(&self) {
         let mut state = self.state.lock();
-        if let Waits::Idle { .. } = *state {
-            *state = Waits::Head {
-                since: Instant::now(),
-            };
+        if let Waits::Idle(_) = *state {
+            *state = Waits::Head(Instant::now());
         }
     }
 
     /// Bytes are sent: what had arrived was a request.
     fn answers(&self) {
         let mut state = self.state.lock();
-        if let Waits::Head { .. } = *state {
-            *state = Waits::idle();
+        if let Waits::Head(_) = *state {
+            *state = Waits::Idle(Instant::now());
         }
     }
 
     fn waits_since(&self) -> Option<Instant> {
         match *self.state.lock() {
-            Waits::Idle { since } | Waits::Head { since } => Some(since),
+            Waits::Idle(since) | Waits::Head(since) => Some(since),
             Waits::Busy => None,
         }
     }
@@ -325,8 +304,8 @@ impl Line {
     /// Until when the client may let it wait.
     fn waits_until(&self) -> Option<Instant> {
         match *self.state.lock() {
-            Waits::Idle { since } => Some(since + self.patience.idle),
-            Waits::Head { since } => Some(since + self.patience.head),
+            Waits::Idle(since) => Some(since + self.patience.idle),
+            Waits::Head(since) => Some(since + self.patience.head),
             Waits::Busy => None,
         }
     }
@@ -337,7 +316,7 @@ pub struct Working(Line);
 
 impl Drop for Working {
     fn drop(&mut self) {
-        *self.0.state.lock() = Waits::idle();
+        *self.0.state.lock() = Waits::Idle(Instant::now());
     }
 }
 
@@ -410,33 +389,13 @@ impl AsyncRead for ClientConnection {
     }
 }
 
-impl ClientConnection {
-    /// Bounds how long the client may take nothing of an answer.
-    fn poll_taken<T>(
-        &mut self,
-        cx: &mut Context<'_>,
-        taken: Poll<io::Result<T>>,
-    ) -> Poll<io::Result<T>> {
-        if taken.is_ready() {
-            self.stalled = None;
-            return taken;
-        }
-        let since = *self.stalled.get_or_insert_with(Instant::now);
-        ready!(self.poll_passed(cx, since + self.line.patience.answer));
-        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
-    }
-}
-
 impl AsyncWrite for ClientConnection {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let this = self.get_mut();
-        this.line.answers();
-        let taken = Pin::new(&mut this.stream).poll_write(cx, bytes);
-        this.poll_taken(cx, taken)
+        self.poll_write_vectored(cx, &[io::IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -447,7 +406,14 @@ impl AsyncWrite for ClientConnection {
         let this = self.get_mut();
         this.line.answers();
         let taken = Pin::new(&mut this.stream).poll_write_vectored(cx, bytes);
-        this.poll_taken(cx, taken)
+        if taken.is_ready() {
+            this.stalled = None;
+            return taken;
+        }
+        // The client may take nothing of an answer for so long.
+        let since = *this.stalled.get_or_insert_with(Instant::now);
+        ready!(this.poll_passed(cx, since + this.line.patience.answer));
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -5,7 +5,6 @@ use super::jobs::Jobs;
 use super::shared::{Shared, millis};
 use super::waiting::Reply;
 use super::{ServerError, archive, images, peers, snapshots, storage, thread};
-use crate::api::Request;
 use crate::raft::Impossible;
 use crate::replica::{Admin, Effect, Input, Replica, Ticket};
 use crate::types::{Index, ShardId};
@@ -19,6 +18,8 @@ const PUBLISH_EVERY: Duration = Duration::from_millis(5);
 const PUBLISH_AT_LEAST: Duration = Duration::from_millis(50);
 /// For another server to take over from one that stops.
 const HAND_OVER: Duration = Duration::from_millis(1_000);
+/// Of that request; no [`Reply`] has it.
+const HAND_OVER_TICKET: Ticket = 0;
 /// How often it is looked for requests whose clients have gone.
 const LOOK_FOR_ABANDONED: Duration = Duration::from_millis(100);
 
@@ -26,15 +27,8 @@ const LOOK_FOR_ABANDONED: Duration = Duration::from_millis(100);
 #[allow(clippy::large_enum_variant)]
 pub enum Job {
     Input(Input),
-    Request {
-        request: Request,
-        reply: Reply,
-    },
-    Admin {
-        request: Admin,
-        timeout_ms: u64,
-        reply: Reply,
-    },
+    /// A request of a client or an operator, and where its answer goes.
+    Asked(Input, Reply),
     /// Hand the leadership of all shards over, and say up to where each was applied. For a thread, not for a shard.
     Stop {
         done: Sender<(ShardId, Index)>,
@@ -67,10 +61,8 @@ struct Seat {
     shard: ShardId,
     replica: Replica,
     replies: HashMap<Ticket, Reply>,
-    next_ticket: Ticket,
     /// This server is about to stop, and has asked another one to lead: answered when that one does, or there is none.
-    handing_over: Option<Ticket>,
-    joined_ms: Option<f64>,
+    handing_over: bool,
     installed_before: u64,
     /// The log says that the state proved to be broken.
     said_broken: bool,
@@ -92,10 +84,8 @@ pub fn start(
             shard,
             replica,
             replies: HashMap::new(),
-            next_ticket: 1,
-            handing_over: None,
-            joined_ms: None,
-            installed_before: shared.installed_total(shard),
+            handing_over: false,
+            installed_before: shared.lock(shard).install.installed_total,
             said_broken: false,
             alarm: archive::Alarm::default(),
         });
@@ -127,7 +117,7 @@ impl Core {
         let mut stopping: Option<(Sender<(ShardId, Index)>, Instant)> = None;
         let publish_every = (PUBLISH_EVERY * self.seats.len() as u32).min(PUBLISH_AT_LEAST);
         loop {
-            let handed_over = self.seats.iter().all(|seat| seat.handing_over.is_none());
+            let handed_over = self.seats.iter().all(|seat| !seat.handing_over);
             if let Some((done, _)) =
                 stopping.take_if(|(_, until)| handed_over || Instant::now() >= *until)
             {
@@ -158,8 +148,13 @@ impl Core {
                         seat.hand_over(&self.doors)?;
                     }
                 }
-                Ok((shard, job)) => {
-                    self.seats[shard.place() / self.threads].take(&self.doors, job)?;
+                Ok((shard, Job::Input(input))) => {
+                    self.seats[shard.place() / self.threads].step(&self.doors, input)?;
+                }
+                Ok((shard, Job::Asked(input, reply))) => {
+                    let seat = &mut self.seats[shard.place() / self.threads];
+                    seat.replies.insert(reply.ticket, reply);
+                    seat.step(&self.doors, input)?;
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -183,55 +178,13 @@ impl Core {
 impl Seat {
     /// The others need not notice first that this server has gone.
     fn hand_over(&mut self, doors: &Doors) -> Result<(), Impossible> {
-        let ticket = self.next_ticket;
-        self.next_ticket += 1;
-        self.handing_over = Some(ticket);
+        self.handing_over = true;
         let order = Input::Admin {
-            ticket,
+            ticket: HAND_OVER_TICKET,
             request: Admin::Transfer(None),
             timeout_ms: HAND_OVER.as_millis() as u64,
         };
         self.step(doors, order)
-    }
-
-    fn take(&mut self, doors: &Doors, job: Job) -> Result<(), Impossible> {
-        match job {
-            Job::Input(input) => {
-                if let Input::InstallFailed { meta, why } = &input {
-                    tracing::warn!(
-                        index = meta.index,
-                        why,
-                        "the image from the leader was refused"
-                    );
-                }
-                self.step(doors, input)
-            }
-            Job::Request { request, reply } => {
-                let ticket = self.ticket(reply);
-                self.step(doors, Input::Request { ticket, request })
-            }
-            Job::Admin {
-                request,
-                timeout_ms,
-                reply,
-            } => {
-                let ticket = self.ticket(reply);
-                let order = Input::Admin {
-                    ticket,
-                    request,
-                    timeout_ms,
-                };
-                self.step(doors, order)
-            }
-            Job::Stop { .. } => Ok(()),
-        }
-    }
-
-    fn ticket(&mut self, reply: Reply) -> Ticket {
-        let ticket = self.next_ticket;
-        self.next_ticket += 1;
-        self.replies.insert(ticket, reply);
-        ticket
     }
 
     /// Nobody waits for the answers of clients that have gone, and nothing is kept for them.
@@ -248,6 +201,13 @@ impl Seat {
     }
 
     fn step(&mut self, doors: &Doors, input: Input) -> Result<(), Impossible> {
+        if let Input::InstallFailed { meta, why } = &input {
+            tracing::warn!(
+                index = meta.index,
+                why,
+                "the image from the leader was refused"
+            );
+        }
         let effects = self.replica.step(input)?;
         self.say_if_broken();
         self.carry_out(doors, effects);
@@ -255,13 +215,8 @@ impl Seat {
         let effects = self.replica.checkpoint_if_due();
         if !effects.is_empty() {
             let captured = began.elapsed();
-            let began = Instant::now();
             let waits = self.carry_out(doors, effects);
-            let pause = if waits {
-                captured + began.elapsed()
-            } else {
-                captured
-            };
+            let pause = if waits { began.elapsed() } else { captured };
             self.replica.paused(pause.as_secs_f64() * 1e6);
         }
         let behind = self.replica.checkpoints_fall_behind();
@@ -311,10 +266,8 @@ impl Seat {
                     let _ = snapshots::begin(&doors.jobs, after);
                 }
                 Effect::Store(_) | Effect::TruncateLog { .. } => doors.log.write(shard, effect),
-                Effect::Answer { ticket, .. } if self.handing_over == Some(ticket) => {
-                    self.handing_over = None;
-                }
                 Effect::Answer { ticket, result } => {
+                    self.handing_over &= ticket != HAND_OVER_TICKET;
                     if let Some(reply) = self.replies.remove(&ticket) {
                         reply.send(result);
                     }
@@ -334,13 +287,17 @@ impl Seat {
         waited
     }
 
+    /// Shows what the replica says, with what only the program knows.
     fn publish(&mut self, shared: &Shared, started: Instant) {
-        if self.joined_ms.is_none() && self.replica.has_joined() {
-            self.joined_ms = Some(millis(started));
-        }
-        let (before, joined_ms) = (self.installed_before, self.joined_ms);
-        let status = self.replica.status();
+        let mut status = self.replica.status();
         self.alarm.tell(self.shard, &status.archive, Instant::now());
-        shared.publish(self.shard, status, before, joined_ms);
+        status.install.installed_total += self.installed_before;
+        let mut shown = shared.lock(self.shard);
+        status.recovery = std::mem::take(&mut shown.recovery);
+        if self.replica.has_joined() {
+            let join = status.recovery.phases_ms.entry("join".into());
+            join.or_insert_with(|| millis(started));
+        }
+        *shown = status;
     }
 }

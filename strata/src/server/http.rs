@@ -10,7 +10,7 @@ use super::shared::Shared;
 use super::waiting::{Reply, Turn, Waiting};
 use crate::api::limits::{self, MAX_BODY};
 use crate::api::{Answer, ApiError, OpName, Request, RequestError, Status};
-use crate::replica::Input;
+use crate::replica::{Input, Ticket};
 use crate::shards::Layout;
 use crate::types::ShardId;
 use axum::body::Bytes;
@@ -49,10 +49,11 @@ impl Door {
         shard: ShardId,
         turn: Option<Turn>,
         patience: Duration,
-        job: impl FnOnce(Reply) -> Job,
+        input: impl FnOnce(Ticket) -> Input,
     ) -> Result<Answer, ApiError> {
         let (reply, answered) = Reply::new(turn);
-        let answer = match self.jobs.send(shard, job(reply)) {
+        let job = Job::Asked(input(reply.ticket), reply);
+        let answer = match self.jobs.send(shard, job) {
             Ok(()) => timeout(patience, answered).await.ok(),
             Err(_) => None,
         };
@@ -68,7 +69,7 @@ pub async fn serve(port: Port, shared: Arc<Shared>, jobs: Jobs, layout: Arc<Layo
         jobs,
         layout,
         waiting: Waiting::default(),
-        places: port.places(),
+        places: port.places.clone(),
     };
     let router = Router::new()
         .route("/v1/kv", requests(Request::read))

@@ -39,7 +39,7 @@ async fn served(clients: usize, patience: Patience) -> Served {
         peers: 1,
     };
     let port = Port::new(listener, &shares, patience);
-    let places = port.places();
+    let places = port.places.clone();
     let shared = Arc::new(Shared::new(ServerId(1), &Layout::default()));
     shared.phase_done("replay", Instant::now(), "serving");
     let (sender, mut queues) = Jobs::new(1, 1);
@@ -57,7 +57,7 @@ impl Served {
     async fn request(&self) -> Reply {
         loop {
             match self.jobs.try_recv() {
-                Ok((_, Job::Request { reply, .. })) => return reply,
+                Ok((_, Job::Asked(Input::Request { .. }, reply))) => return reply,
                 Ok(_) => panic!("only requests are sent"),
                 Err(_) => tokio::time::sleep(Duration::from_millis(1)).await,
             }

@@ -25,7 +25,8 @@ pub fn start(
                 while rest.load_next() {}
                 // The last part may still be with another thread: then that one says it.
                 if rest.is_loaded() {
-                    shared.loaded(*shard, millis(began));
+                    let recovery = &mut shared.lock(*shard).recovery;
+                    recovery.loaded_ms.get_or_insert(millis(began));
                 }
             }
         })?;

@@ -3,13 +3,12 @@
 use super::http::Door;
 use crate::api::Status;
 use axum::extract::State;
-use std::fmt::Write;
 use std::sync::atomic::Ordering;
 
 struct Metric {
-    kind: &'static str,
     name: &'static str,
-    help: &'static str,
+    /// The lines before its values.
+    head: &'static str,
     value: fn(&Door, &Status) -> f64,
 }
 
@@ -17,9 +16,11 @@ struct Metric {
 macro_rules! metrics {
     ($door:ident, $status:ident: $($kind:ident $name:ident = $value:expr, $help:literal;)*) => {
         &[$(Metric {
-            kind: stringify!($kind),
             name: concat!("strata_", stringify!($name)),
-            help: $help,
+            head: concat!(
+                "# HELP strata_", stringify!($name), " ", $help, "\n",
+                "# TYPE strata_", stringify!($name), " ", stringify!($kind), "\n",
+            ),
             value: |$door, $status| {
                 let _ = ($door, $status);
                 $value as f64
@@ -31,7 +32,7 @@ macro_rules! metrics {
 const OF_SERVER: &[Metric] = metrics! { door, status:
     gauge requests_waiting = door.waiting.count(), "requests under way";
     gauge client_connections = door.places.taken(), "connections of clients";
-    gauge client_connections_limit = door.places.limit(), "how many there may be";
+    gauge client_connections_limit = door.places.limit, "how many there may be";
     gauge uptime_ms = status.uptime_ms, "time since the start";
     counter client_connections_refused_total = door.places.refused.load(Ordering::Relaxed),
         "clients that were told that there is no room";
@@ -83,42 +84,30 @@ const OF_SHARD: &[Metric] = metrics! { door, status:
 
 pub async fn metrics(State(door): State<Door>) -> String {
     let status = door.shared.status();
-    // Those of one shard have no label.
-    let shards: Vec<(String, &Status)> = match status.shards.as_slice() {
-        [] => vec![(String::new(), &status)],
-        shards => (0..)
-            .zip(shards)
-            .map(|(shard, status): (usize, _)| (format!("shard=\"{shard}\""), status))
-            .collect(),
-    };
     let mut text = String::new();
-    for (metrics, of) in [
-        (OF_SERVER, &[(String::new(), &status)][..]),
-        (OF_SHARD, &shards),
-    ] {
-        for metric in metrics {
-            let Metric {
-                kind, name, help, ..
-            } = metric;
-            // Writing to a String cannot fail.
-            let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
-            for (label, status) in of {
-                let label = match label.as_str() {
-                    "" => String::new(),
-                    label => format!("{{{label}}}"),
-                };
-                let _ = writeln!(text, "{name}{label} {}", (metric.value)(&door, status));
-            }
+    for Metric { name, head, value } in OF_SERVER {
+        text += &format!("{head}{name} {}\n", value(&door, &status));
+    }
+    for Metric { name, head, value } in OF_SHARD {
+        text += head;
+        // Those of one shard have no label.
+        if status.shards.is_empty() {
+            text += &format!("{name} {}\n", value(&door, &status));
+        }
+        for (shard, status) in status.shards.iter().enumerate() {
+            text += &format!("{name}{{shard=\"{shard}\"}} {}\n", value(&door, status));
         }
     }
-    for (label, status) in &shards {
-        let comma = if label.is_empty() { "" } else { "," };
+    let mut phases = |label: &str, status: &Status| {
         for (phase, ms) in &status.recovery.phases_ms {
-            let _ = writeln!(
-                text,
-                "strata_recovery_ms{{{label}{comma}phase=\"{phase}\"}} {ms}"
-            );
+            text += &format!("strata_recovery_ms{{{label}phase=\"{phase}\"}} {ms}\n");
         }
+    };
+    if status.shards.is_empty() {
+        phases("", &status);
+    }
+    for (shard, status) in status.shards.iter().enumerate() {
+        phases(&format!("shard=\"{shard}\","), status);
     }
     text
 }

@@ -36,7 +36,7 @@ use crate::disk::{Disk, PowerLossDisk, RealDisk};
 use crate::raft::Impossible;
 use crate::replica::Replica;
 use crate::store;
-use crate::types::{Index, ShardId};
+use crate::types::ShardId;
 use jobs::Jobs;
 use shared::Shared;
 use std::net::SocketAddr;
@@ -167,14 +167,9 @@ fn stop(jobs: &Jobs, log: &storage::Storage, shards: usize) {
     {
         return;
     }
-    let mut applied: Vec<(ShardId, Index)> = Vec::new();
-    while applied.len() < shards
-        && let Ok(one) = handed_over.recv_timeout(left())
-    {
-        applied.push(one);
-    }
+    let applied = (0..shards).map_while(|_| handed_over.recv_timeout(left()).ok());
     let (done, synced) = mpsc::channel();
-    log.stop(applied, done);
+    log.stop(applied.collect(), done);
     let _ = synced.recv_timeout(left());
 }
 
@@ -219,8 +214,9 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
     };
     let recovered = recovered.map_err(failed)?;
     for (shard, recovered) in config.layout.all().zip(&recovered.shards) {
-        shared.phase_took(shard, "full", recovered.loaded.full);
-        shared.phase_took(shard, "deltas", recovered.loaded.deltas);
+        let phases = &mut shared.lock(shard).recovery.phases_ms;
+        phases.insert("full".into(), recovered.loaded.full.as_secs_f64() * 1e3);
+        phases.insert("deltas".into(), recovered.loaded.deltas.as_secs_f64() * 1e3);
     }
     shared.phase_done("load", started, "replay");
     let started = Instant::now();
@@ -239,16 +235,18 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
             true => ServerError::Stopped(format!("data folder {dir}: {}", error.0)),
             false => error.into(),
         })?;
-        let recovery = RecoveryStatus {
+        let mut status = shared.lock(shard);
+        status.install.installed_total = checkpoints.manifest().installed_total;
+        status.recovery = RecoveryStatus {
             checkpoint_index: checkpoint,
             replayed_entries: replica.replayed(),
             // The log asked for some parts already.
             loaded_bytes: rest.as_ref().map_or(loaded_bytes, Rest::bytes_read),
             loads_later: rest.is_some(),
             torn_bytes: recovered.torn_bytes,
-            ..RecoveryStatus::default()
+            ..status.recovery.clone()
         };
-        shared.recovered(shard, recovery, checkpoints.manifest().installed_total);
+        drop(status);
         tracing::info!(
             shard = shard.0,
             checkpoint,

@@ -19,7 +19,7 @@
 //! Shards share the connections: a message says whose it is. Servers that divide the keys in different ways refuse each
 //! other.
 //!
-//! Servers that know their clusters and belong to different ones refuse each other ([`Introductions`]): one of them was started
+//! Servers that know their clusters and belong to different ones refuse each other ([`Introduced`]): one of them was started
 //! on a data folder of the other cluster.
 
 use super::Config;
@@ -59,9 +59,6 @@ const TRIED_EVERY: Duration = Duration::from_secs(5);
 const TRIED_TIMES: u32 = 3;
 
 /// What servers say of themselves when they dial, and what is said to them.
-#[derive(Clone, Default)]
-struct Introductions(Arc<Mutex<Introduced>>);
-
 #[derive(Default)]
 struct Introduced {
     /// This server's cluster, once it is known for certain.
@@ -73,14 +70,13 @@ struct Introduced {
     otherwise: BTreeSet<ServerId>,
 }
 
-impl Introductions {
+impl Introduced {
     /// Refuses a server of another cluster; false: this server does not know its own yet.
-    fn admit(&self, from: ServerId, theirs: ClusterId) -> io::Result<bool> {
-        let mut introduced = self.0.lock();
-        let Some(ours) = introduced.cluster.filter(|ours| *ours != theirs) else {
-            return Ok(introduced.cluster.is_some());
+    fn admit(&mut self, from: ServerId, theirs: ClusterId) -> io::Result<bool> {
+        let Some(ours) = self.cluster.filter(|ours| *ours != theirs) else {
+            return Ok(self.cluster.is_some());
         };
-        if introduced.strangers.insert((from, theirs)) {
+        if self.strangers.insert((from, theirs)) {
             tracing::warn!(
                 "refused {from}: it belongs to cluster {theirs}, this server to cluster {ours}; one of the two was \
                  started on a data folder of the other cluster"
@@ -95,16 +91,12 @@ impl Introductions {
 pub struct Peers(Arc<Mutex<Links>>);
 
 struct Links {
-    id: ServerId,
+    local: Arc<Local>,
     own_address: String,
-    /// How this server divides the keys.
-    layout: u64,
     runtime: Handle,
     /// Whom each shard wants to reach, and where by its membership.
     wanted: BTreeMap<ShardId, Wanted>,
     configured: BTreeMap<ServerId, String>,
-    introductions: Introductions,
-    inbound: Arc<Inbound>,
     links: BTreeMap<ServerId, Link>,
 }
 
@@ -125,11 +117,7 @@ struct Link {
 
 impl Peers {
     pub fn send(&self, shard: ShardId, standing: Standing, to: ServerId, message: Message) {
-        let mut links = self.0.lock();
-        if !links.links.contains_key(&to) {
-            links.dial(to);
-        }
-        if let Some(link) = links.links.get(&to) {
+        if let Some(link) = self.0.lock().link(to) {
             let queue = match message {
                 Message::Chunk { .. } => &link.bulk,
                 _ => &link.queue,
@@ -141,7 +129,7 @@ impl Peers {
 
     /// This server's cluster is called so for certain.
     pub fn name(&self, cluster: ClusterId) {
-        self.0.lock().introductions.0.lock().cluster = Some(cluster);
+        self.0.lock().local.introduced.lock().cluster = Some(cluster);
     }
 
     /// Stays connected with those that this shard wants to reach, and with nobody that none wants to.
@@ -172,9 +160,7 @@ impl Links {
         });
         self.links = links;
         for id in keep {
-            if !self.links.contains_key(&id) {
-                self.dial(id);
-            }
+            self.link(id);
         }
     }
 
@@ -184,29 +170,35 @@ impl Links {
         let known = agreed.or_else(|| self.configured.get(&id));
         known
             .cloned()
-            .or_else(|| self.introductions.0.lock().addresses.get(&id).cloned())
+            .or_else(|| self.local.introduced.lock().addresses.get(&id).cloned())
     }
 
-    fn dial(&mut self, to: ServerId) {
-        let Some(addr) = self.address(to).filter(|_| to != self.id) else {
-            return;
-        };
-        let connection = |inbound: Option<Arc<Inbound>>| {
+    /// Dials where there is none yet; `None`: it is not known where.
+    fn link(&mut self, to: ServerId) -> Option<&Link> {
+        if self.links.contains_key(&to) {
+            return self.links.get(&to);
+        }
+        let addr = self.address(to).filter(|_| to != self.local.id)?;
+        let connection = |watches| {
             let (sender, queue) = mpsc::channel(QUEUE);
             let hello = Hello {
-                from: self.id,
+                from: self.local.id,
                 to,
                 address: self.own_address.clone(),
-                layout: self.layout,
+                layout: self.local.layout,
             };
-            let introductions = self.introductions.clone();
-            self.runtime
-                .spawn(dial(hello, introductions, addr.clone(), queue, inbound));
+            self.runtime.spawn(dial(
+                hello,
+                self.local.clone(),
+                addr.clone(),
+                queue,
+                watches,
+            ));
             sender
         };
         // One of the two tells of the peer's end.
-        let (queue, bulk) = (connection(Some(self.inbound.clone())), connection(None));
-        self.links.insert(to, Link { addr, queue, bulk });
+        let (queue, bulk) = (connection(true), connection(false));
+        Some(self.links.entry(to).or_insert(Link { addr, queue, bulk }))
     }
 }
 
@@ -218,37 +210,33 @@ pub fn start(
     most: usize,
     jobs: Jobs,
 ) -> Peers {
-    let introductions = Introductions::default();
-    let layout = config.layout.fingerprint();
-    let inbound = Arc::new(Inbound {
+    let local = Arc::new(Local {
         id: config.id,
-        layout,
-        introductions: introductions.clone(),
+        layout: config.layout.fingerprint(),
+        introduced: Mutex::default(),
         kept: Mutex::default(),
         ended: Notify::new(),
         greeted: Notify::new(),
         jobs,
     });
-    runtime.spawn(accept(listener, most, inbound.clone()));
+    runtime.spawn(accept(listener, most, local.clone()));
     Peers(Arc::new(Mutex::new(Links {
-        id: config.id,
+        local,
         own_address: config.own_address().unwrap_or_default(),
-        layout,
         runtime: runtime.clone(),
         wanted: BTreeMap::new(),
         configured: config.peers.clone(),
-        introductions,
-        inbound,
         links: BTreeMap::new(),
     })))
 }
 
+/// `watches`: this connection tells when the peer ends, and when it is back.
 async fn dial(
     hello: Hello,
-    introductions: Introductions,
+    local: Arc<Local>,
     addr: String,
     mut queue: mpsc::Receiver<Addressed>,
-    inbound: Option<Arc<Inbound>>,
+    watches: bool,
 ) {
     let peer = hello.to;
     let mut backoff = FIRST_BACKOFF;
@@ -259,12 +247,12 @@ async fn dial(
             Ok(stream) => {
                 // What was meant for the time before is stale.
                 while queue.try_recv().is_ok() {}
-                if let Some(inbound) = inbound.as_ref().filter(|_| is_away) {
-                    let _ = inbound.jobs.to_all(|| Input::Returned { server: peer });
+                if watches && is_away {
+                    let _ = local.jobs.to_all(|| Input::Returned { server: peer });
                 }
                 is_away = false;
                 let mut begin = wire::hello(&hello);
-                if let Some(cluster) = introductions.0.lock().cluster {
+                if let Some(cluster) = local.introduced.lock().cluster {
                     wire::encode_cluster(cluster, &mut begin);
                 }
                 let connected = Instant::now();
@@ -280,13 +268,14 @@ async fn dial(
             }
             Err(error) => {
                 tracing::trace!(%peer, %error, "no connection");
-                if let Some(inbound) = inbound.as_ref().filter(|_| !is_away)
+                if watches
+                    && !is_away
                     && error.kind() == io::ErrorKind::ConnectionRefused
-                    && timeout(backoff, inbound.silence_of(peer)).await.is_ok()
+                    && timeout(backoff, local.silence_of(peer)).await.is_ok()
                 {
                     tracing::info!(%peer, "its process has ended");
                     // Nobody takes it when this server is ending, too.
-                    let _ = inbound.jobs.to_all(|| Input::Ended { server: peer });
+                    let _ = local.jobs.to_all(|| Input::Ended { server: peer });
                     is_away = true;
                 }
             }
@@ -294,10 +283,10 @@ async fn dial(
         if queue.is_closed() {
             return;
         }
-        match &inbound {
+        match watches {
             // Whoever has been started dials, too, and can then be reached.
-            Some(inbound) => _ = timeout(backoff, inbound.greeted.notified()).await,
-            None => tokio::time::sleep(backoff).await,
+            true => _ = timeout(backoff, local.greeted.notified()).await,
+            false => tokio::time::sleep(backoff).await,
         }
         backoff = (backoff * 2).min(LAST_BACKOFF);
     }
@@ -362,12 +351,13 @@ async fn send(
     }
 }
 
-/// What the connections that others dialled share.
-struct Inbound {
+/// This server's end: what all connections share.
+struct Local {
     id: ServerId,
+    /// How this server divides the keys.
     layout: u64,
-    introductions: Introductions,
-    /// By sender, the oldest first.
+    introduced: Mutex<Introduced>,
+    /// The connections that others dialled: by sender, the oldest first.
     kept: Mutex<BTreeMap<ServerId, VecDeque<Kept>>>,
     /// One of them did.
     ended: Notify,
@@ -383,19 +373,19 @@ struct Kept {
     doubted: Arc<Notify>,
 }
 
-async fn accept(listener: TcpListener, most: usize, inbound: Arc<Inbound>) {
+async fn accept(listener: TcpListener, most: usize, local: Arc<Local>) {
     let places = Arc::new(Semaphore::new(most));
     loop {
         // The semaphore is never closed.
         let place = places.clone().acquire_owned().await;
         match listener.accept().await {
             Ok((stream, from)) => {
-                let inbound = inbound.clone();
+                let local = local.clone();
                 tokio::spawn(async move {
-                    if let Err(error) = inbound.receive(stream).await {
+                    if let Err(error) = local.receive(stream).await {
                         tracing::debug!(%from, %error, "peer connection ended");
                     }
-                    inbound.ended.notify_waiters();
+                    local.ended.notify_waiters();
                     drop(place);
                 });
             }
@@ -407,7 +397,7 @@ async fn accept(listener: TcpListener, most: usize, inbound: Arc<Inbound>) {
     }
 }
 
-impl Inbound {
+impl Local {
     async fn receive(&self, stream: TcpStream) -> io::Result<()> {
         let tries = TcpKeepalive::new()
             .with_time(TRIED_AFTER)
@@ -421,7 +411,7 @@ impl Inbound {
             from, to, address, ..
         } = said;
         if to == NOBODY {
-            let cluster = self.introductions.0.lock().cluster;
+            let cluster = self.introduced.lock().cluster;
             let cluster = cluster.ok_or_else(|| io::Error::other("the cluster has no name yet"))?;
             return answers.write_u64_le(cluster.0).await;
         }
@@ -430,7 +420,7 @@ impl Inbound {
             return Err(io::Error::other(format!("{from} wants {to}, this is {id}")));
         }
         if said.layout != self.layout {
-            if self.introductions.0.lock().otherwise.insert(from) {
+            if self.introduced.lock().otherwise.insert(from) {
                 tracing::warn!(
                     "refused {from}: it divides the keys into other shards; --shards and --shard-bounds must be the same on \
                      all servers"
@@ -472,7 +462,7 @@ impl Inbound {
                 Frame::Message(..) => {}
             }
             if let Some(theirs) = cluster
-                && self.introductions.admit(from, theirs)?
+                && self.introduced.lock().admit(from, theirs)?
             {
                 cluster = None;
             }
@@ -481,7 +471,7 @@ impl Inbound {
             };
             // Believed when the first frame did not tell of another cluster.
             if let Some(address) = address.take() {
-                self.introductions.0.lock().addresses.insert(from, address);
+                self.introduced.lock().addresses.insert(from, address);
             }
             if !self.jobs.has(shard) {
                 return Err(io::Error::other(format!("there is no shard {}", shard.0)));
@@ -548,10 +538,10 @@ mod tests {
     #[tokio::test]
     async fn a_connection_of_a_server_that_refuses_new_ones_is_asked_whether_it_is_one() {
         let (jobs, _threads) = Jobs::new(1, 1);
-        let inbound = Arc::new(Inbound {
+        let local = Arc::new(Local {
             id: ServerId(1),
             layout: 7,
-            introductions: Introductions::default(),
+            introduced: Mutex::default(),
             kept: Mutex::default(),
             ended: Notify::new(),
             greeted: Notify::new(),
@@ -559,7 +549,7 @@ mod tests {
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(accept(listener, 4, inbound.clone()));
+        tokio::spawn(accept(listener, 4, local.clone()));
         let peer = ServerId(2);
         let hello = Hello {
             from: peer,
@@ -569,16 +559,16 @@ mod tests {
         };
         let mut dialled = TcpStream::connect(address).await.unwrap();
         dialled.write_all(&wire::hello(&hello)).await.unwrap();
-        while inbound.open(peer).is_empty() {
+        while local.open(peer).is_empty() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
 
         tokio::select! {
-            () = inbound.silence_of(peer) => panic!("it is open"),
+            () = local.silence_of(peer) => panic!("it is open"),
             asked = dialled.read_u8() => assert_eq!(asked.unwrap(), 0),
         }
         drop(dialled);
-        let silence = timeout(Duration::from_secs(60), inbound.silence_of(peer));
+        let silence = timeout(Duration::from_secs(60), local.silence_of(peer));
         silence.await.expect("it has ended");
     }
 }

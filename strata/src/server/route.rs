@@ -1,13 +1,12 @@
 //! From a client's request to the shard that it is for, and back.
 
-use super::core::Job;
 use super::http::Door;
 use super::snapshots::await_passed;
 use super::waiting::Turn;
 use crate::api::{
     Answer, ApiError, ClientId, Condition, KvOp, Request, Session, Step, Transaction,
 };
-use crate::replica::{HOLDS_LESS, MAX_TIMEOUT_MS};
+use crate::replica::{HOLDS_LESS, Input, MAX_TIMEOUT_MS};
 use crate::shards::Place;
 use crate::types::ShardId;
 use std::time::Duration;
@@ -125,6 +124,6 @@ async fn ask_shard(
     turn: Option<Turn>,
     request: Request,
 ) -> Result<Answer, ApiError> {
-    let job = |reply| Job::Request { request, reply };
-    door.ask(shard, turn, LAST_RESORT, job).await
+    let input = |ticket| Input::Request { ticket, request };
+    door.ask(shard, turn, LAST_RESORT, input).await
 }

@@ -1,6 +1,6 @@
 //! What clients can see of a server at any time.
 
-use crate::api::{RecoveryStatus, Status};
+use crate::api::Status;
 use crate::archive::Objects;
 use crate::shards::Layout;
 use crate::types::{ServerId, ShardId};
@@ -33,7 +33,7 @@ impl Shared {
         }
     }
 
-    fn lock(&self, shard: ShardId) -> MutexGuard<'_, Status> {
+    pub fn lock(&self, shard: ShardId) -> MutexGuard<'_, Status> {
         self.shards[shard.place()].lock()
     }
 
@@ -62,10 +62,6 @@ impl Shared {
     /// Whether this server leads the first shard.
     pub fn leads_first(&self) -> bool {
         self.lock(ShardId(0)).role == "leader"
-    }
-
-    pub fn leader_of_first(&self) -> Option<String> {
-        self.lock(ShardId(0)).leader.clone()
     }
 
     /// The newest global snapshot that any shard has passed.
@@ -99,52 +95,6 @@ impl Shared {
             status.recovery.phases_ms.insert(phase.to_owned(), took);
             status.phase = next.to_owned();
         }
-    }
-
-    /// A part of a phase that overlaps nothing else of its kind.
-    pub fn phase_took(&self, shard: ShardId, phase: &str, took: std::time::Duration) {
-        let millis = took.as_secs_f64() * 1e3;
-        let mut status = self.lock(shard);
-        status.recovery.phases_ms.insert(phase.to_owned(), millis);
-    }
-
-    /// All of the state was loaded, so long after the server began to serve.
-    pub fn loaded(&self, shard: ShardId, ms: f64) {
-        let mut status = self.lock(shard);
-        status.recovery.loaded_ms.get_or_insert(ms);
-    }
-
-    /// What the phases don't say of a start.
-    pub fn recovered(&self, shard: ShardId, recovery: RecoveryStatus, installed_total: u64) {
-        let mut status = self.lock(shard);
-        let phases_ms = std::mem::take(&mut status.recovery.phases_ms);
-        status.recovery = RecoveryStatus {
-            phases_ms,
-            ..recovery
-        };
-        status.install.installed_total = installed_total;
-    }
-
-    /// Takes over what the replica says; keeps what only the program knows.
-    pub fn publish(
-        &self,
-        shard: ShardId,
-        replica: Status,
-        installed_before: u64,
-        joined_ms: Option<f64>,
-    ) {
-        let mut status = self.lock(shard);
-        let mut recovery = std::mem::take(&mut status.recovery);
-        if let Some(joined_ms) = joined_ms {
-            recovery.phases_ms.entry("join".into()).or_insert(joined_ms);
-        }
-        *status = replica;
-        status.install.installed_total += installed_before;
-        status.recovery = recovery;
-    }
-
-    pub fn installed_total(&self, shard: ShardId) -> u64 {
-        self.lock(shard).install.installed_total
     }
 }
 

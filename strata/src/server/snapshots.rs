@@ -50,7 +50,7 @@ pub async fn order(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
 /// Takes one now; returns its number when all shards have passed it.
 pub(super) async fn take(door: &Door) -> Result<u64, ApiError> {
     let refused = |code, definite, message| ApiError {
-        leader: door.shared.leader_of_first(),
+        leader: door.shared.lock(ShardId(0)).leader.clone(),
         ..ApiError::new(code, definite, message)
     };
     if door.layout.shards() == 1 {

@@ -5,6 +5,7 @@
 
 use crate::api::limits::MAX_WAITING;
 use crate::api::{Answer, ApiError};
+use crate::replica::Ticket;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
@@ -18,6 +19,7 @@ pub struct Turn(Arc<AtomicU64>);
 
 /// Where the answer to a request goes.
 pub struct Reply {
+    pub ticket: Ticket,
     sender: oneshot::Sender<Result<Answer, ApiError>>,
     _turn: Option<Turn>,
 }
@@ -47,8 +49,10 @@ impl Drop for Turn {
 impl Reply {
     /// Operators' requests are few and have no turn.
     pub fn new(turn: Option<Turn>) -> (Self, Answered) {
+        static NEXT_TICKET: AtomicU64 = AtomicU64::new(1);
         let (sender, answered) = oneshot::channel();
         let reply = Self {
+            ticket: NEXT_TICKET.fetch_add(1, Ordering::Relaxed),
             sender,
             _turn: turn,
         };

@@ -65,20 +65,13 @@ pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hel
     let mut magic = [0; 8];
     stream.read_exact(&mut magic).await?;
     if &magic != MAGIC && &magic != SHARDED_MAGIC {
-        return Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            "not a strata peer of this version",
-        ));
+        return Err(broken("not a strata peer of this version"));
     }
     let (from, to) = (stream.read_u64_le().await?, stream.read_u64_le().await?);
     let mut address = vec![0; stream.read_u16_le().await?.into()];
     stream.read_exact(&mut address).await?;
-    let address = String::from_utf8(address).map_err(|_| {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            "the sender's address is no text",
-        )
-    })?;
+    let address =
+        String::from_utf8(address).map_err(|_| broken("the sender's address is no text"))?;
     let layout = match &magic {
         MAGIC => 0,
         _ => stream.read_u64_le().await?,
@@ -89,6 +82,10 @@ pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hel
         address,
         layout,
     })
+}
+
+fn broken(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
 /// What a frame says.
@@ -156,7 +153,6 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
         stream.read_u32_le().await? as usize,
         stream.read_u32_le().await?,
     );
-    let broken = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
     if len > MAX_FRAME {
         return Err(broken("the frame is too long"));
     }
