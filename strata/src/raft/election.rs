@@ -57,7 +57,7 @@ impl Raft {
                 last_term,
             };
             if pre {
-                self.ready.send.push((peer, message));
+                self.send(peer, message);
             } else {
                 // The own vote must be durable before anybody is asked for theirs.
                 self.promise(peer, message);
@@ -191,7 +191,7 @@ impl Raft {
                 message if message.claims_to_lead() => {
                     let (term, round) = (self.term, 0);
                     let reply = Message::HeartbeatReply { term, round };
-                    self.ready.send.push((from, reply));
+                    self.send(from, reply);
                 }
                 Message::VoteRequest { pre, .. } => {
                     let reply = Message::VoteReply {
@@ -199,7 +199,7 @@ impl Raft {
                         pre: *pre,
                         granted: false,
                     };
-                    self.ready.send.push((from, reply));
+                    self.send(from, reply);
                 }
                 _ => {}
             }
@@ -236,9 +236,7 @@ impl Raft {
         if pre {
             let granted = term > self.term && up_to_date && !self.hears_leader();
             let term = if granted { term } else { self.term };
-            self.ready
-                .send
-                .push((from, Message::VoteReply { term, pre, granted }));
+            self.send(from, Message::VoteReply { term, pre, granted });
             return;
         }
         let bound = !transfer && self.is_bound_by_lease();
@@ -260,7 +258,7 @@ impl Raft {
         let reply = Message::VoteReply { term, pre, granted };
         if planted(Bug::VoteNotStored) {
             self.hard_state_changed = false;
-            self.ready.send.push((from, reply));
+            self.send(from, reply);
             return;
         }
         self.promise(from, reply);

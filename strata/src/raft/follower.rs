@@ -8,9 +8,9 @@ impl Raft {
     pub(super) fn receive_append(
         &mut self,
         from: ServerId,
-        prev_index: Index,
+        mut prev_index: Index,
         prev_term: Term,
-        entries: Vec<Entry>,
+        mut entries: Vec<Entry>,
         commit: Index,
     ) -> Result<(), Impossible> {
         if self.receiving.installing.is_some() && self.lost.is_none() {
@@ -18,14 +18,13 @@ impl Raft {
             return Ok(());
         }
         self.refuse_contradiction(from, (prev_index, prev_term), &entries)?;
-        let mut prev_index = prev_index;
-        let mut entries = entries;
         if prev_index < self.log.commit {
             // What is committed agrees with the leader's log: only what follows is of interest.
             let known = (self.log.commit - prev_index).min(entries.len() as u64);
             entries.drain(..known as usize);
             if known == 0 || entries.is_empty() {
-                return self.acknowledge(from, self.log.commit, commit);
+                self.acknowledge(from, self.log.commit, commit);
+                return Ok(());
             }
             prev_index += known;
         } else if self.log.term(prev_index) != Some(prev_term)
@@ -57,7 +56,8 @@ impl Raft {
                 }
             }
         }
-        self.acknowledge(from, matched, commit)
+        self.acknowledge(from, matched, commit);
+        Ok(())
     }
 
     /// No leader lacks what is committed (Raft, 5.4). One that sends something else in its place would, sooner or
@@ -88,16 +88,10 @@ impl Raft {
     }
 
     /// Promises that the log agrees up to `matched`, and commits as far as the leader has.
-    fn acknowledge(
-        &mut self,
-        from: ServerId,
-        matched: Index,
-        commit: Index,
-    ) -> Result<(), Impossible> {
+    fn acknowledge(&mut self, from: ServerId, matched: Index, commit: Index) {
         self.stop_receiving();
         self.reply_append(from, AppendResult::Matched { index: matched });
         self.commit_to(commit.min(matched));
-        Ok(())
     }
 
     fn reply_append(&mut self, to: ServerId, result: AppendResult) {
@@ -111,7 +105,7 @@ impl Raft {
         }
         let term = self.term;
         let reply = Message::HeartbeatReply { term, round };
-        self.ready.send.push((from, reply));
+        self.send(from, reply);
         self.ask_for_image(from);
     }
 }

@@ -124,7 +124,7 @@ impl Raft {
                 entries: Vec::new(),
                 commit,
             };
-            self.ready.send.push((to, append));
+            self.send(to, append);
         }
     }
 
@@ -202,14 +202,10 @@ impl Raft {
         Ok(())
     }
 
-    pub(super) fn receive_heartbeat_reply(
-        &mut self,
-        from: ServerId,
-        round: u64,
-    ) -> Result<(), Impossible> {
+    pub(super) fn receive_heartbeat_reply(&mut self, from: ServerId, round: u64) {
         let last = self.log.last();
         let Some(follower) = self.progress.get_mut(&from) else {
-            return Ok(());
+            return;
         };
         follower.active = true;
         follower.round = follower.round.max(round);
@@ -225,7 +221,6 @@ impl Raft {
             }
         }
         self.confirm_reads();
-        Ok(())
     }
 
     /// Commits what a majority has, if it is of this term (Raft, figure 8).

@@ -392,12 +392,9 @@ impl Raft {
             self.follow(from)?;
         }
         match message {
-            Message::VoteRequest { .. } => {
-                self.receive_vote_request(from, &message);
-                Ok(())
-            }
+            Message::VoteRequest { .. } => self.receive_vote_request(from, &message),
             Message::VoteReply { term, pre, granted } => {
-                self.receive_vote_reply(from, term, pre, granted)
+                self.receive_vote_reply(from, term, pre, granted)?
             }
             Message::Append {
                 prev_index,
@@ -405,12 +402,9 @@ impl Raft {
                 entries,
                 commit,
                 ..
-            } => self.receive_append(from, prev_index, prev_term, entries, commit),
-            Message::AppendReply { result, .. } => self.receive_append_reply(from, result),
-            Message::Heartbeat { commit, round, .. } => {
-                self.receive_heartbeat(from, commit, round);
-                Ok(())
-            }
+            } => self.receive_append(from, prev_index, prev_term, entries, commit)?,
+            Message::AppendReply { result, .. } => self.receive_append_reply(from, result)?,
+            Message::Heartbeat { commit, round, .. } => self.receive_heartbeat(from, commit, round),
             Message::HeartbeatReply { round, .. } => self.receive_heartbeat_reply(from, round),
             Message::Offer {
                 transfer,
@@ -418,10 +412,7 @@ impl Raft {
                 lineage,
                 delta,
                 ..
-            } => {
-                self.receive_offer(from, transfer, meta, lineage, delta);
-                Ok(())
-            }
+            } => self.receive_offer(from, transfer, meta, lineage, delta),
             Message::Chunk {
                 transfer,
                 base,
@@ -430,29 +421,20 @@ impl Raft {
                 root,
                 data,
                 ..
-            } => {
-                self.receive_chunk(from, transfer, base, &start, root, (reached, data));
-                Ok(())
-            }
+            } => self.receive_chunk(from, transfer, base, &start, root, (reached, data)),
             Message::TransferReply {
                 transfer, result, ..
-            } => self.receive_transfer_reply(from, transfer, result),
-            Message::TimeoutNow { term } => self.receive_timeout_now(from, term),
+            } => self.receive_transfer_reply(from, transfer, result)?,
+            Message::TimeoutNow { term } => self.receive_timeout_now(from, term)?,
             Message::Propose { data } => {
                 if self.role == Role::Leader && self.transfer.is_none() {
                     self.append_as_leader(EntryKind::Command, data)?;
                 }
-                Ok(())
             }
-            Message::ReadIndex { id } => {
-                self.receive_read_index(from, id);
-                Ok(())
-            }
-            Message::ReadIndexReply { id, index } => {
-                self.ready.reads.push((id, index));
-                Ok(())
-            }
+            Message::ReadIndex { id } => self.receive_read_index(from, id),
+            Message::ReadIndexReply { id, index } => self.ready.reads.push((id, index)),
         }
+        Ok(())
     }
 
     /// A client's command.
@@ -467,7 +449,7 @@ impl Raft {
         }
         match self.leader {
             Some(leader) => {
-                self.ready.send.push((leader, Message::Propose { data }));
+                self.send(leader, Message::Propose { data });
                 Ok(Proposed::Forwarded)
             }
             None => Ok(Proposed::NoLeader),
@@ -490,7 +472,7 @@ impl Raft {
             if to == self.config.id {
                 self.receive(to, message)?;
             } else {
-                self.ready.send.push((to, message));
+                self.send(to, message);
             }
         }
         if self.role == Role::Leader {
@@ -519,14 +501,13 @@ impl Raft {
 
     /// Up to where every other member's log is known to agree; for a leader.
     pub fn matched_by_all(&self) -> Option<Index> {
-        (self.role == Role::Leader)
-            .then(|| {
-                self.progress
-                    .values()
-                    .map(|follower| follower.matched)
-                    .min()
-            })
-            .flatten()
+        let matched = self.progress.values().map(|follower| follower.matched);
+        matched.min().filter(|_| self.role == Role::Leader)
+    }
+
+    /// Sends a message at once.
+    fn send(&mut self, to: ServerId, message: Message) {
+        self.ready.send.push((to, message));
     }
 
     /// Sends a message once everything that was decided so far is durable.
@@ -535,7 +516,7 @@ impl Raft {
             && to != self.config.id
             && matches!(message, Message::AppendReply { .. })
         {
-            self.ready.send.push((to, message));
+            self.send(to, message);
             return;
         }
         self.promised.push_back((self.next_sequence, to, message));
@@ -547,18 +528,15 @@ impl Raft {
             .promised
             .back()
             .is_some_and(|(sequence, ..)| *sequence == self.next_sequence);
-        if !self.hard_state_changed
-            && self.unsaved.is_empty()
-            && self.unsaved_mark.is_none()
-            && !promises
-        {
+        let writes =
+            self.hard_state_changed || !self.unsaved.is_empty() || self.unsaved_mark.is_some();
+        if !writes && !promises {
             return;
         }
         let entries = std::mem::take(&mut self.unsaved);
         let last = entries.last().map(|entry| (entry.index, entry.term));
         let mark = self.unsaved_mark.take();
         // The commit index is only a hint: it rides along with what must be written anyway.
-        let writes = self.hard_state_changed || !entries.is_empty() || mark.is_some();
         let hard_state = HardState {
             term: self.term,
             vote: self.vote,

@@ -37,7 +37,7 @@ impl Raft {
         }
         match self.leader {
             Some(leader) => {
-                self.ready.send.push((leader, Message::ReadIndex { id }));
+                self.send(leader, Message::ReadIndex { id });
                 true
             }
             None => false,
@@ -74,9 +74,7 @@ impl Raft {
         if from == self.config.id {
             self.ready.reads.push((id, index));
         } else {
-            self.ready
-                .send
-                .push((from, Message::ReadIndexReply { id, index }));
+            self.send(from, Message::ReadIndexReply { id, index });
         }
     }
 

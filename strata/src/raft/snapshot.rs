@@ -124,8 +124,8 @@ impl ImageFlow {
 /// The follower's side.
 #[derive(Clone, Debug, Default)]
 pub struct Receiving {
-    /// From whom, its number, of what, since when.
-    current: Option<(ServerId, u64, SnapshotMeta, Index)>,
+    /// From whom, its number, of what.
+    current: Option<(ServerId, u64, SnapshotMeta)>,
     base: Index,
     /// Of the leader that offered it.
     lineage: Lineage,
@@ -155,14 +155,6 @@ impl Receiving {
     /// Whether all of an image came and is not the state yet.
     pub fn is_whole(&self) -> bool {
         self.whole.is_some() || self.installing.is_some()
-    }
-
-    /// Up to which key the state at `target` is there.
-    fn reached(&self, target: Index) -> Vec<u8> {
-        match self.have.first() {
-            Some((key, index)) if *index == target => key.clone(),
-            _ => Vec::new(),
-        }
     }
 
     /// The state at `target` is there up to this key.
@@ -204,12 +196,20 @@ impl Raft {
         }
     }
 
+    /// Begins anew with a follower.
+    fn end_image(&mut self, to: ServerId) {
+        if let Some(follower) = self.progress.get_mut(&to) {
+            follower.end_image();
+        }
+    }
+
     /// The state was captured at `meta` for this follower; returns the number of the transfer.
     pub fn offer(&mut self, to: ServerId, meta: SnapshotMeta) -> Option<u64> {
         let transfer = self
             .image_to(to)
             .filter(|transfer| transfer.meta.is_none())?;
         transfer.meta = Some(meta);
+        transfer.idle = 0;
         let number = transfer.number;
         self.send_offer(to);
         Some(number)
@@ -217,20 +217,17 @@ impl Raft {
 
     fn send_offer(&mut self, to: ServerId) {
         let (term, lineage, delta) = (self.term, self.lineage, self.config.transfer.delta);
-        let Some(transfer) = self.image_to(to) else {
-            return;
-        };
-        transfer.idle = 0;
-        let number = transfer.number;
-        if let Some(meta) = transfer.meta.clone() {
+        if let Some(transfer) = self.image_to(to)
+            && let Some(meta) = transfer.meta.clone()
+        {
             let offer = Message::Offer {
                 term,
-                transfer: number,
+                transfer: transfer.number,
                 meta,
                 lineage,
                 delta,
             };
-            self.ready.send.push((to, offer));
+            self.send(to, offer);
         }
     }
 
@@ -259,14 +256,9 @@ impl Raft {
             }
             if idle.is_multiple_of(OFFER_AGAIN) {
                 self.send_offer(peer);
-                if let Some(transfer) = self.image_to(peer) {
-                    transfer.idle = idle;
-                }
             }
-            if idle >= LET_GO
-                && let Some(follower) = self.progress.get_mut(&peer)
-            {
-                follower.end_image();
+            if idle >= LET_GO {
+                self.end_image(peer);
             }
         }
     }
@@ -342,12 +334,7 @@ impl Raft {
                 self.ready.send.push((request.to, chunk));
             }
             Some(_) => {}
-            None => {
-                if let Some(follower) = self.progress.get_mut(&request.to) {
-                    follower.end_image();
-                }
-                return;
-            }
+            None => return self.end_image(request.to),
         }
         self.read_on(request.to);
     }
@@ -384,24 +371,18 @@ impl Raft {
         {
             return self.image_wanted(from, base);
         }
-        let Some(transfer) = self.image_to(from) else {
+        let Some(transfer) = self.image_to(from).filter(|image| image.number == number) else {
             return Ok(());
         };
-        if transfer.number != number {
-            return Ok(());
-        }
         let mut resent = 0;
         match result {
             TransferResult::Want { base, have } => {
                 let target = transfer.meta.as_ref().map_or(0, |meta| meta.index);
                 // What was sent of this very state before goes on where it broke.
-                let (reached, have) = match have.first() {
-                    Some((key, index)) if *index == target => (key.clone(), have),
-                    _ => (Vec::new(), have),
-                };
+                let reached = reached_of(&have, target);
                 if base > target {
                     // It has more than this capture: take a new one.
-                    follower_probe(self, from);
+                    self.end_image(from);
                     return Ok(());
                 }
                 // One that came twice; an answer to an offer that was made again comes after some idleness.
@@ -460,7 +441,7 @@ impl Raft {
 
     pub(super) fn reply_transfer(&mut self, to: ServerId, transfer: u64, result: TransferResult) {
         let reply = self.transfer_reply(transfer, result);
-        self.ready.send.push((to, reply));
+        self.send(to, reply);
     }
 
     fn promise_have(&mut self, to: ServerId, transfer: u64) {
@@ -483,7 +464,7 @@ impl Raft {
         }
         self.image_comes();
         let receiving = &mut self.receiving;
-        if receiving.installing.is_some() || receiving.whole.is_some() {
+        if receiving.is_whole() {
             self.reply_transfer(from, transfer, TransferResult::Reached { key: None });
             return;
         }
@@ -505,8 +486,8 @@ impl Raft {
         if receiving.have.is_empty() {
             receiving.have = has.unwrap_or_default();
         }
-        receiving.taken = receiving.reached(meta.index);
-        receiving.current = Some((from, transfer, meta, base));
+        receiving.taken = reached_of(&receiving.have, meta.index);
+        receiving.current = Some((from, transfer, meta));
         let have = receiving.have.clone();
         self.reply_transfer(from, transfer, TransferResult::Want { base, have });
     }
@@ -521,18 +502,15 @@ impl Raft {
         (reached, data): (Option<Vec<u8>>, Vec<u8>),
     ) {
         let receiving = &mut self.receiving;
-        let Some((leader, number, meta, wanted)) = &receiving.current else {
+        let Some((leader, number, meta)) = &receiving.current else {
             return;
         };
-        if (*leader, *number, *wanted) != (from, transfer, base)
-            || receiving.installing.is_some()
-            || receiving.whole.is_some()
-        {
+        if (*leader, *number, receiving.base) != (from, transfer, base) || receiving.is_whole() {
             return;
         }
         if start != receiving.taken {
             // One before it is missing, or it came already.
-            let key = Some(receiving.reached(meta.index));
+            let key = Some(reached_of(&receiving.have, meta.index));
             self.reply_transfer(from, transfer, TransferResult::Reached { key });
             return;
         }
@@ -553,10 +531,10 @@ impl Raft {
     /// A piece was taken in. When the last one was, the caller installs the image and says [`Raft::installed`] or
     /// [`Raft::install_failed`].
     pub fn staged(&mut self, target: Index, base: Index, reached: Option<Vec<u8>>) {
-        let Some((from, transfer, meta, wanted)) = self.receiving.current.clone() else {
+        let Some((from, transfer, meta)) = self.receiving.current.clone() else {
             return;
         };
-        if meta.index != target || wanted != base {
+        if meta.index != target || self.receiving.base != base {
             return;
         }
         let is_needed = self.needs_image(meta.index);
@@ -604,12 +582,8 @@ impl Raft {
     /// The image is this server's durable state now.
     pub fn installed(&mut self, meta: SnapshotMeta) {
         self.lineage = self.lineage_of_image();
-        let transfer = self
-            .receiving
-            .current
-            .as_ref()
-            .map_or(0, |(_, number, ..)| *number);
-        self.receiving = Receiving::default();
+        let received = std::mem::take(&mut self.receiving);
+        let transfer = received.current.map_or(0, |(_, number, _)| number);
         if meta.index > self.log.commit {
             self.unsaved.retain(|entry| entry.index > meta.index);
             let keeps = self.log.term(meta.index) == Some(meta.term);
@@ -644,9 +618,10 @@ impl Raft {
     }
 }
 
-/// Begins anew with a follower.
-fn follower_probe(raft: &mut Raft, id: ServerId) {
-    if let Some(follower) = raft.progress.get_mut(&id) {
-        follower.end_image();
+/// Up to which key a follower has the state at `target`.
+fn reached_of(have: &[(Vec<u8>, Index)], target: Index) -> Vec<u8> {
+    match have.first() {
+        Some((key, index)) if *index == target => key.clone(),
+        _ => Vec::new(),
     }
 }

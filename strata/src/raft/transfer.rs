@@ -95,10 +95,8 @@ impl Raft {
         // Wherever that message is, and however late it arrives, it may end this leadership at once: nobody
         // is bound to wait any more.
         self.lease.give_up();
-        let term = self.term;
-        self.ready
-            .send
-            .push((transfer.to, Message::TimeoutNow { term }));
+        let (to, term) = (transfer.to, self.term);
+        self.send(to, Message::TimeoutNow { term });
     }
 
     pub(super) fn tick_transfer(&mut self) {

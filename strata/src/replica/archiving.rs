@@ -60,7 +60,7 @@ pub struct Archiving {
     /// Until when this server had applied no more than an index, by its own clock; the newest last.
     moments: VecDeque<(Index, u64)>,
     /// What the first shard says of the cluster's name.
-    cluster: Option<ClusterId>,
+    pub cluster: Option<ClusterId>,
     /// The first checkpoint from which on nothing of the log is missing in the archive; 0: there is none yet.
     whole_from: Index,
     snapshots: Snapshots,
@@ -135,18 +135,11 @@ impl Archiving {
         (newest.0 > index).then(|| known.map_or(0, |(_, until)| *until))
     }
 
-    fn forget_before(&mut self, index: Index) {
-        while self
-            .moments
-            .get(1)
-            .is_some_and(|(applied, _)| *applied <= index)
-        {
+    /// Forgets the moments before the last one that is past.
+    fn forget(&mut self, is_past: impl Fn(&(Index, u64)) -> bool) {
+        while self.moments.get(1).is_some_and(&is_past) {
             self.moments.pop_front();
         }
-    }
-
-    pub(super) fn named(&mut self, cluster: ClusterId) {
-        self.cluster = Some(cluster);
     }
 
     /// What is there now can be restored up to here.
@@ -154,7 +147,8 @@ impl Archiving {
         let joined = self.tip + 1 >= self.begin && self.tip > 0;
         let end = if joined { self.next - 1 } else { 0 };
         self.reached = self.reached.max(self.tip).max(end);
-        self.forget_before(self.reached);
+        let reached = self.reached;
+        self.forget(|(applied, _)| *applied <= reached);
     }
 
     fn open(&mut self, position: Position, applied: Index) {
@@ -222,14 +216,7 @@ impl Replica {
         if !leads {
             self.archiving.stage = None;
             let spared = self.now_ms.saturating_sub(SPARE_MS);
-            while self
-                .archiving
-                .moments
-                .get(1)
-                .is_some_and(|(_, until)| *until < spared)
-            {
-                self.archiving.moments.pop_front();
-            }
+            self.archiving.forget(|(_, until)| *until < spared);
             return;
         }
         let Some(claim) = self.claim() else {
@@ -242,7 +229,6 @@ impl Replica {
         }
         match self.archiving.stage {
             Some(Stage::Opening) if self.archiving.checkpoints.may_begin(self.now_ms) => {
-                self.archiving.checkpoints.under_way = true;
                 self.order(claim, ArchiveWork::Open);
             }
             Some(Stage::Open) => {
@@ -283,6 +269,7 @@ impl Replica {
     }
 
     fn order(&mut self, claim: Claim, work: ArchiveWork) {
+        self.archiving.turn(work.lane()).under_way = true;
         let order = Box::new(Order { claim, work });
         self.effects.push(super::Effect::Archive(order));
     }
@@ -321,7 +308,6 @@ impl Replica {
         let until = applied.min(archiving.snapshots.end_of_piece(archiving.next));
         let entries = self.raft.entries(archiving.next, until, PIECE_BYTES);
         let last = entries.last().map_or(applied, |entry| entry.index);
-        archiving.log.under_way = true;
         // Whatever waits already is not kept waiting.
         archiving.log.due_ms = match last < applied {
             true => self.now_ms,
@@ -343,7 +329,6 @@ impl Replica {
         let Some(meta) = self.meta_here() else {
             return;
         };
-        self.archiving.checkpoints.under_way = true;
         self.archiving.checkpoints.due_ms = self.now_ms + settings.checkpoint_every_ms;
         let missing = self.archiving.missing;
         let capture = Box::new(self.machine.capture());

@@ -16,16 +16,17 @@ pub struct Images {
     /// The files to restart from, oldest first.
     chain: Vec<FileRef>,
     /// A checkpoint is being written.
-    writing: bool,
+    pub writing: bool,
     /// One was asked for by hand, or for the sake of the log.
     pub wanted: bool,
     /// A whole image is being verified and committed.
     installing: bool,
     last_index: Index,
     last_ms: u64,
-    /// Bytes of commands since the last capture for a checkpoint, and since the last one that is durable.
+    /// Bytes of commands since the last capture for a checkpoint.
     since_capture: u64,
-    since_durable: u64,
+    /// Bytes of commands that are in the log only.
+    pub backlog: u64,
     /// Index of the oldest restore point, as far as known.
     pub oldest: Index,
     /// Followers that wait for an image.
@@ -53,12 +54,7 @@ impl Images {
 
     pub fn count(&mut self, bytes: u64) {
         self.since_capture += bytes;
-        self.since_durable += bytes;
-    }
-
-    /// Bytes of commands that are in the log only.
-    pub fn backlog(&self) -> u64 {
-        self.since_durable
+        self.backlog += bytes;
     }
 
     pub fn received(&mut self, piece: &ImagePiece) {
@@ -87,13 +83,6 @@ impl Images {
         checkpoint.chain = chain.iter().map(FileRef::describe).collect();
         checkpoint.chain_bytes = chain.iter().map(|file| file.bytes).sum();
         self.chain = chain;
-    }
-
-    /// How long a capture stopped the machine, as the program around it measured.
-    pub fn paused(&mut self, micros: f64) {
-        let checkpoint = &mut self.checkpoint;
-        checkpoint.last_pause_us = micros;
-        checkpoint.longest_pause_us = checkpoint.longest_pause_us.max(micros);
     }
 }
 
@@ -214,7 +203,7 @@ impl Replica {
     ) {
         self.images.writing = false;
         self.images.follow(chain);
-        self.images.since_durable = self.images.since_capture;
+        self.images.backlog = self.images.since_capture;
         let checkpoint = &mut self.images.checkpoint;
         if let Some(file) = file {
             checkpoint.written += 1;
@@ -223,11 +212,6 @@ impl Replica {
         checkpoint.last_duration_ms = millis;
         // Only now is the log before it superfluous.
         self.cut_log(meta);
-    }
-
-    /// Another one is written when the state is whole again.
-    pub(super) fn checkpoint_refused(&mut self) {
-        self.images.writing = false;
     }
 
     pub(super) fn release_log(&mut self, worth: u64) {
@@ -375,7 +359,7 @@ impl Replica {
             }
             self.lost = None;
             self.images.began(meta.index, self.now_ms);
-            self.images.since_durable = 0;
+            self.images.backlog = 0;
             self.answer_writes_of_image()?;
         }
         let images = &mut self.images;

@@ -4,7 +4,7 @@
 //! membership is committed, when it is known that nothing comes of it, or at its deadline.
 
 use super::{Effect, Replica, Ticket};
-use crate::api::{Answer, ApiError, MembersStatus};
+use crate::api::{Answer, MembersStatus};
 use crate::raft::{Change, ChangeOutcome, Impossible, Refused, Role};
 use crate::types::{ClusterId, ServerId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +24,9 @@ pub enum Admin {
 pub struct Members {
     /// Deadlines of what was asked.
     asked: BTreeMap<Ticket, u64>,
-    /// Who was named last to the program around the replica.
-    told: Option<(u64, BTreeSet<ServerId>)>,
+    /// Who was named last to the program around the replica, and by which version of the members; 0: nobody yet.
+    told: BTreeSet<ServerId>,
+    told_version: u64,
     /// A membership was applied: those who left are gone for good.
     pub left: bool,
     /// The cluster's name, once it is committed.
@@ -73,42 +74,35 @@ impl Replica {
             // Nobody asked, or the answer was given at its deadline.
             return;
         }
-        let result = self.result_of(outcome);
-        self.answer(ticket, result);
-    }
-
-    fn result_of(&self, outcome: ChangeOutcome) -> Result<Answer, ApiError> {
-        let (code, definite, message) = match outcome {
+        let mut fail = |code, definite, message: &str| self.fail(ticket, code, definite, message);
+        match outcome {
             ChangeOutcome::Done { index } => {
-                return Ok(Answer {
+                let answer = Answer {
                     index,
                     ..Answer::default()
-                });
+                };
+                self.answer(ticket, Ok(answer));
             }
-            ChangeOutcome::LeadershipLost => (
-                "lost-leadership",
-                false,
-                "this server leads no more; a later leader finishes the change or drops it".into(),
-            ),
-            ChangeOutcome::NotCaughtUp { id, lag } => (
-                "not-caught-up",
-                true,
-                format!(
+            ChangeOutcome::LeadershipLost => {
+                let why =
+                    "this server leads no more; a later leader finishes the change or drops it";
+                fail("lost-leadership", false, why);
+            }
+            ChangeOutcome::NotCaughtUp { id, lag } => {
+                let why = format!(
                     "{id} still lacks {lag} entries and stays a learner; ask again, or remove it"
-                ),
-            ),
-            ChangeOutcome::GivenUp => (
-                "given-up",
-                true,
-                "the learner was removed before it had caught up".into(),
-            ),
-            ChangeOutcome::NotTakenOver { to } => (
-                "not-taken-over",
-                false,
-                format!("{to} has not taken over in time"),
-            ),
-        };
-        Err(self.error(code, definite, &message))
+                );
+                fail("not-caught-up", true, &why);
+            }
+            ChangeOutcome::GivenUp => {
+                let why = "the learner was removed before it had caught up";
+                fail("given-up", true, why);
+            }
+            ChangeOutcome::NotTakenOver { to } => {
+                let why = format!("{to} has not taken over in time");
+                fail("not-taken-over", false, &why);
+            }
+        }
     }
 
     pub(super) fn expire_admin(&mut self) {
@@ -127,11 +121,7 @@ impl Replica {
     /// Names those whom this server may have to reach, whenever they change.
     pub(super) fn name_peers(&mut self) {
         let version = self.raft.members_version();
-        let told = self
-            .members
-            .told
-            .as_ref()
-            .is_some_and(|(told, _)| *told == version);
+        let told = std::mem::replace(&mut self.members.told_version, version) == version;
         if told && !self.members.left {
             return;
         }
@@ -143,19 +133,11 @@ impl Replica {
             self.effects.push(Effect::Named(name));
         }
         let keep = self.raft.recipients();
-        if self
-            .members
-            .told
-            .as_ref()
-            .is_none_or(|(told, kept)| *told != version || *kept != keep)
-        {
+        if !told || self.members.told != keep {
+            self.members.told = keep.clone();
             let addresses = self.raft.members().addresses.clone();
-            self.effects.push(Effect::Peers {
-                keep: keep.clone(),
-                addresses,
-            });
+            self.effects.push(Effect::Peers { keep, addresses });
         }
-        self.members.told = Some((version, keep));
     }
 
     pub(super) fn members_status(&self) -> MembersStatus {

@@ -168,7 +168,7 @@ impl Replica {
                 if self.lost.is_some() {
                     self.wait_for_image()?;
                 } else {
-                    self.hand_to_its_server()?;
+                    self.hand_to_its_server();
                     self.forget_taken()?;
                     self.pass_snapshot()?;
                 }
@@ -199,7 +199,8 @@ impl Replica {
                 self.images.oldest = oldest;
                 self.checkpoint_written(meta, file, chain, millis)
             }
-            Input::CheckpointRefused => self.checkpoint_refused(),
+            // Another one is written when the state is whole again.
+            Input::CheckpointRefused => self.images.writing = false,
             Input::InFiles { files, index } => self.state_is_in(files, index),
             Input::Checkpoint => self.images.wanted = true,
             Input::ReleaseLog { worth } => self.release_log(worth),
@@ -215,7 +216,7 @@ impl Replica {
                 snapshot,
             } => self.taken_by(by, up_to, snapshot),
             Input::Snapshot(number) => self.order_snapshot(number)?,
-            Input::Named(cluster) => self.archiving.named(cluster),
+            Input::Named(cluster) => self.archiving.cluster = Some(cluster),
             Input::ChunkRead { request, piece } => self.raft.chunk_read(&request, piece),
             Input::Staged {
                 target,
@@ -242,12 +243,14 @@ impl Replica {
 
     /// How long the last capture stopped this server, as the caller measured; for the status.
     pub fn paused(&mut self, micros: f64) {
-        self.images.paused(micros);
+        let checkpoint = &mut self.images.checkpoint;
+        checkpoint.last_pause_us = micros;
+        checkpoint.longest_pause_us = checkpoint.longest_pause_us.max(micros);
     }
 
     /// Whether so much waits to be checkpointed that writing it should not take its time: half of what may wait.
     pub fn checkpoints_fall_behind(&self) -> bool {
-        self.images.backlog() > self.config.backlog_bytes / 2
+        self.images.backlog > self.config.backlog_bytes / 2
     }
 
     /// Carries over what consensus decided.

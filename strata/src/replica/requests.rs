@@ -149,7 +149,7 @@ impl Replica {
                         self.answer(ticket, result(&command.op, foreseen));
                     }
                     _ => {
-                        let sent = matches!(proposed, Proposed::Appended(_) | Proposed::Forwarded);
+                        let sent = is_sent(proposed);
                         self.requests.last_write = sequence;
                         self.requests.waits |= !sent;
                         let pending = pending(sent, Asked::Write(data));
@@ -173,13 +173,10 @@ impl Replica {
 
     /// A command was applied here: if it came from a client of this server, the client learns it.
     pub(super) fn answer_write(&mut self, command: &Command, applied: &Applied) {
-        let Some(origin) = &command.origin else {
-            return;
-        };
-        if origin.server != self.raft.id() || origin.boot != self.boot {
-            return;
-        }
-        if let Some(pending) = self.requests.writes.remove(&origin.sequence) {
+        if let Some(origin) = &command.origin
+            && (origin.server, origin.boot) == (self.raft.id(), self.boot)
+            && let Some(pending) = self.requests.writes.remove(&origin.sequence)
+        {
             self.answer(pending.ticket, result(&command.op, applied.clone()));
         }
     }
@@ -187,19 +184,14 @@ impl Replica {
     /// The state was replaced by one that may hold writes of this server's clients. It will not apply them again, so they
     /// are answered from what it remembers.
     pub(super) fn answer_writes_of_image(&mut self) -> Result<(), Impossible> {
-        let mut recalled = Vec::new();
-        for (&sequence, pending) in &self.requests.writes {
-            if let Asked::Write(data) = &pending.what {
-                let command = Command::decode(data).map_err(|error| {
-                    Impossible(format!("write {sequence} of a client: {error}"))
-                })?;
-                if let Some(applied) = self.machine.recall(&command) {
-                    recalled.push((sequence, command, applied));
-                }
-            }
-        }
-        for (sequence, command, applied) in recalled {
-            let Some(pending) = self.requests.writes.remove(&sequence) else {
+        for (sequence, pending) in std::mem::take(&mut self.requests.writes) {
+            let Asked::Write(data) = &pending.what else {
+                unreachable!("reads wait elsewhere");
+            };
+            let command = Command::decode(data)
+                .map_err(|error| Impossible(format!("write {sequence} of a client: {error}")))?;
+            let Some(applied) = self.machine.recall(&command) else {
+                self.requests.writes.insert(sequence, pending);
                 continue;
             };
             let answer = match applied {
@@ -310,30 +302,17 @@ impl Replica {
             .writes
             .iter_mut()
             .chain(self.requests.reads.iter_mut());
-        let mut due = Vec::new();
+        let mut again = false;
         for (&id, pending) in waiting {
             if changed || !pending.sent || now_ms.saturating_sub(pending.asked_ms) >= ASK_AGAIN_MS {
                 pending.asked_ms = now_ms;
-                due.push(match &pending.what {
-                    Asked::Read(_) => (id, None),
-                    Asked::Write(data) => (id, Some(data.clone())),
-                });
-            }
-        }
-        let again = !due.is_empty();
-        for (id, write) in due {
-            // Whether it reaches the leader shows in the answer, or in the next turn here.
-            let (waiting, sent) = match write {
-                Some(data) => {
-                    let proposed = self.raft.propose(data)?;
-                    let sent = matches!(proposed, Proposed::Appended(_) | Proposed::Forwarded);
-                    (&mut self.requests.writes, sent)
-                }
-                None => (&mut self.requests.reads, self.raft.read(id)),
-            };
-            if let Some(pending) = waiting.get_mut(&id) {
-                pending.sent |= sent;
+                // Whether it reaches the leader shows in the answer, or in the next turn here.
+                pending.sent |= match &pending.what {
+                    Asked::Read(_) => self.raft.read(id),
+                    Asked::Write(data) => is_sent(self.raft.propose(data.clone())?),
+                };
                 self.requests.waits |= !pending.sent;
+                again = true;
             }
         }
         Ok(again)
@@ -361,6 +340,10 @@ impl Replica {
         }
         self.effects.push(Effect::Answer { ticket, result });
     }
+}
+
+fn is_sent(proposed: Proposed) -> bool {
+    matches!(proposed, Proposed::Appended(_) | Proposed::Forwarded)
 }
 
 fn result(op: &KvOp, applied: Applied) -> Result<Answer, ApiError> {

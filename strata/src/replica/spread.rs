@@ -3,7 +3,6 @@
 //! Whoever leads it instead hands it over when that server has kept up for a while. Writes wait meanwhile.
 
 use super::{Replica, Ticket};
-use crate::raft::Impossible;
 
 /// Between two looks, and how many must find the server ready.
 const LOOK_MS: u64 = 500;
@@ -22,12 +21,12 @@ pub struct Spread {
 }
 
 impl Replica {
-    pub(super) fn hand_to_its_server(&mut self) -> Result<(), Impossible> {
+    pub(super) fn hand_to_its_server(&mut self) {
         let Some(shard) = self.config.shard else {
-            return Ok(());
+            return;
         };
         if self.now_ms < self.spread.looked_ms + LOOK_MS {
-            return Ok(());
+            return;
         }
         self.spread.looked_ms = self.now_ms;
         let voters = &self.raft.members().voters;
@@ -37,14 +36,13 @@ impl Replica {
             .filter(|server| self.raft.could_lead(*server))
         else {
             self.spread.ready = 0;
-            return Ok(());
+            return;
         };
         self.spread.ready += 1;
         if self.spread.ready >= LOOKS {
             self.spread.ready = 0;
             self.spread.under_way = self.raft.transfer(TICKET, Some(server)).is_ok();
         }
-        Ok(())
     }
 
     /// Whether the end of a hand-over concerns nobody else.

@@ -55,7 +55,7 @@ impl Replica {
 
     pub(super) fn leader_is_overloaded(&self) -> bool {
         match self.raft.role() {
-            Role::Leader => self.images.backlog() > self.config.backlog_bytes,
+            Role::Leader => self.images.backlog > self.config.backlog_bytes,
             _ => self.heard.overloaded.is_some() && self.heard.overloaded == self.raft.leader(),
         }
     }

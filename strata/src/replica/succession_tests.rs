@@ -234,7 +234,7 @@ fn a_full_log_takes_no_writes_whoever_hands_them_on() {
     });
     let refused = refused.expect("there is a limit");
     assert_eq!((&*refused.code, refused.definite), ("overloaded", true));
-    assert!(three.running[&leader].images.backlog() < config().backlog_bytes + 200);
+    assert!(three.running[&leader].images.backlog < config().backlog_bytes + 200);
 
     // Nor from a follower that has not heard of it.
     let raft = three.running[&leader].raft();

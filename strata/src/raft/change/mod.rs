@@ -93,19 +93,16 @@ pub enum ChangeOutcome {
 pub(super) struct Pending {
     /// Whoever asked.
     ticket: u64,
-    stage: Stage,
+    /// `None`: the newest membership, and what a joint one leads to, is not committed yet.
+    learner: Option<CatchingUp>,
+    ticks: u32,
 }
 
-#[derive(Clone, Debug)]
-enum Stage {
-    /// A learner on its way to vote, in place of another one or not.
-    CatchingUp {
-        id: ServerId,
-        replaces: Option<ServerId>,
-        ticks: u32,
-    },
-    /// The newest membership, and what a joint one leads to, is not committed yet.
-    Committing,
+/// A learner on its way to vote, in place of another one or not.
+#[derive(Clone, Copy, Debug)]
+struct CatchingUp {
+    id: ServerId,
+    replaces: Option<ServerId>,
 }
 
 /// The memberships after a restart: what the image says, and what came after it in the log. What the configuration
@@ -169,11 +166,9 @@ impl Raft {
         if self.log.term(self.log.commit) != Some(self.term) {
             return Err(Refused::NotReady);
         }
-        let gives_up = matches!(
-            (&self.pending, change),
-            (Some(Pending { stage: Stage::CatchingUp { id, .. }, .. }), Change::Remove { id: removed })
-                if id == removed
-        );
+        let learner = self.pending.as_ref().and_then(|pending| pending.learner);
+        let gives_up =
+            learner.is_some_and(|CatchingUp { id, .. }| *change == Change::Remove { id });
         if !self.is_settled() || (self.pending.is_some() && !gives_up) {
             return Err(Refused::UnderWay);
         }
@@ -196,7 +191,7 @@ impl Raft {
             return Ok(same.and_then(|()| self.done_already(ticket)));
         }
         self.append_learner(id, address)?;
-        self.wait_for(ticket, Stage::Committing);
+        self.wait_for(ticket, None);
         Ok(Ok(()))
     }
 
@@ -231,7 +226,7 @@ impl Raft {
         if lag > MAX_LAG {
             return Ok(Err(Refused::Lags { id, lag }));
         }
-        self.wait_for(ticket, Stage::Committing);
+        self.wait_for(ticket, None);
         self.append_voters(Some(id), None)?;
         Ok(Ok(()))
     }
@@ -256,14 +251,7 @@ impl Raft {
         if !self.members().contains(id) {
             self.append_learner(id, address)?;
         }
-        self.wait_for(
-            ticket,
-            Stage::CatchingUp {
-                id,
-                replaces,
-                ticks: 0,
-            },
-        );
+        self.wait_for(ticket, Some(CatchingUp { id, replaces }));
         self.follow_change()?;
         Ok(Ok(()))
     }
@@ -276,14 +264,14 @@ impl Raft {
             if self.members().voters.len() == 1 {
                 return Ok(Err(Refused::LastVoter(id)));
             }
-            self.wait_for(ticket, Stage::Committing);
+            self.wait_for(ticket, None);
             self.append_voters(None, Some(id))?;
         } else {
             self.end_change(ChangeOutcome::GivenUp);
             let mut members = self.members().clone();
             members.learners.remove(&id);
             members.addresses.remove(&id);
-            self.wait_for(ticket, Stage::Committing);
+            self.wait_for(ticket, None);
             self.append_members(members)?;
         }
         Ok(Ok(()))
@@ -297,8 +285,12 @@ impl Raft {
         Ok(())
     }
 
-    fn wait_for(&mut self, ticket: u64, stage: Stage) {
-        self.pending = Some(Pending { ticket, stage });
+    fn wait_for(&mut self, ticket: u64, learner: Option<CatchingUp>) {
+        self.pending = Some(Pending {
+            ticket,
+            learner,
+            ticks: 0,
+        });
     }
 
     /// Tells whoever waits for the change how it ended.
@@ -351,26 +343,20 @@ impl Raft {
             return self.append_members(self.members().leaving());
         }
         self.reconcile_progress();
-        let caught_up = match self.pending.as_ref().map(|pending| &pending.stage) {
-            Some(&Stage::CatchingUp { id, replaces, .. }) if self.lag(id) <= MAX_LAG => {
+        if let Some(pending) = &self.pending {
+            match pending.learner {
                 // An answer must have come: a lag is only known from what it acknowledged.
-                (self.matched(id) > 0).then_some((id, replaces))
+                Some(learner)
+                    if self.lag(learner.id) <= MAX_LAG && self.matched(learner.id) > 0 =>
+                {
+                    self.wait_for(pending.ticket, None);
+                    return self.append_voters(Some(learner.id), learner.replaces);
+                }
+                Some(_) => {}
+                None => self.end_change(ChangeOutcome::Done {
+                    index: self.configs.index(),
+                }),
             }
-            _ => None,
-        };
-        if let Some((id, replaces)) = caught_up {
-            if let Some(pending) = &mut self.pending {
-                pending.stage = Stage::Committing;
-            }
-            return self.append_voters(Some(id), replaces);
-        }
-        if let Some(Pending {
-            stage: Stage::Committing,
-            ..
-        }) = self.pending
-        {
-            let index = self.configs.index();
-            self.end_change(ChangeOutcome::Done { index });
         }
         if !self.members().is_voter(self.config.id) {
             self.retire();
@@ -381,8 +367,7 @@ impl Raft {
     /// This leader was removed, and that is committed. The best of the others need not wait for it to fall silent.
     fn retire(&mut self) {
         if let Some(to) = self.best_successor() {
-            let term = self.term;
-            self.ready.send.push((to, Message::TimeoutNow { term }));
+            self.send(to, Message::TimeoutNow { term: self.term });
         }
         self.become_follower(None);
     }
@@ -390,14 +375,11 @@ impl Raft {
     /// A learner that can't be reached must not keep others from changing anything.
     pub(super) fn tick_change(&mut self) -> Result<(), Impossible> {
         let limit = PATIENCE.saturating_mul(self.config.election_ticks);
-        if let Some(Pending {
-            stage: Stage::CatchingUp { id, ticks, .. },
-            ..
-        }) = &mut self.pending
+        if let Some(pending) = &mut self.pending
+            && let Some(CatchingUp { id, .. }) = pending.learner
         {
-            *ticks += 1;
-            let id = *id;
-            if *ticks >= limit {
+            pending.ticks += 1;
+            if pending.ticks >= limit {
                 let lag = self.lag(id);
                 self.end_change(ChangeOutcome::NotCaughtUp { id, lag });
             }
