@@ -186,11 +186,12 @@ fn open_shards(
     })
 }
 
-/// Makes a folder of these shards: `log` writes the log of each, `files` then its checkpoints.
-pub(crate) fn make<L, T, E: From<StoreError>>(
+/// Makes a folder of these shards: `log` writes the log of each from its source, `files` then its checkpoints.
+pub(crate) fn make<S, L, T, E: From<StoreError>>(
     into: &Arc<dyn Disk>,
     layout: &Layout,
-    mut log: impl FnMut(ShardId, &mut DeltaLog) -> Result<L, E>,
+    sources: impl IntoIterator<Item = S>,
+    mut log: impl FnMut(ShardId, S, &mut DeltaLog) -> Result<L, E>,
     mut files: impl FnMut(Arc<dyn Disk>, L) -> Result<T, E>,
 ) -> Result<Vec<T>, E> {
     unfinished::begin(into.as_ref()).map_err(StoreError::from)?;
@@ -199,19 +200,14 @@ pub(crate) fn make<L, T, E: From<StoreError>>(
     let segments = Segments::of(SEGMENT_BYTES);
     let (mut written, _) = DeltaLog::open_shards(into.clone(), segments, layout.shards(), 1)
         .map_err(StoreError::from)?;
-    let logged = layout.all().map(|shard| log(shard, &mut written));
+    let sources = layout.all().zip(sources);
+    let logged = sources.map(|(shard, source)| log(shard, source, &mut written));
     let logged = logged.collect::<Result<Vec<L>, E>>()?;
     written.sync().map_err(StoreError::from)?;
     // The first shard's manifest comes last, as it is the folder's.
     let mut made = Vec::new();
-    for (shard, logged) in (0..)
-        .map(ShardId)
-        .zip(logged)
-        .collect::<Vec<_>>()
-        .into_iter()
-        .rev()
-    {
-        let part = folder::of_shard(into, shard).map_err(folder::FolderError::Io);
+    for (shard, logged) in logged.into_iter().enumerate().rev() {
+        let part = folder::of_shard(into, ShardId(shard as u16)).map_err(folder::FolderError::Io);
         made.push(files(part.map_err(StoreError::from)?, logged)?);
     }
     unfinished::end(into.as_ref()).map_err(StoreError::from)?;
@@ -254,22 +250,14 @@ impl Opened {
     }
 
     fn load_all(self, when: Load) -> Result<RecoveredShards, StoreError> {
-        let Opened {
-            mut log,
-            shards,
-            threads,
-        } = self;
-        let torn_bytes = shards
-            .first()
-            .map_or(0, |(replayed, _)| replayed.torn_bytes);
-        let recovered = (0..)
-            .map(ShardId)
-            .zip(shards)
-            .map(|(shard, (replayed, checkpoints))| {
-                load(shard, &mut log, replayed, checkpoints, threads, when)
-            });
+        let (mut log, threads) = (self.log, self.threads);
+        let torn_bytes = self.shards[0].0.torn_bytes;
+        let mut shards = Vec::new();
+        for (shard, (replayed, checkpoints)) in (0..).map(ShardId).zip(self.shards) {
+            shards.push(load(shard, &mut log, replayed, checkpoints, threads, when)?);
+        }
         Ok(RecoveredShards {
-            shards: recovered.collect::<Result<_, _>>()?,
+            shards,
             torn_bytes,
             log,
         })

@@ -1,6 +1,7 @@
 //! How large requests and answers may be. Each limit has its reason; all are documented in `docs/strata/api.md`.
 
-use super::{Condition, KvOp, Step};
+use super::{Condition, KvOp, Step, Transaction};
+use std::fmt::Display;
 
 /// Bytes of a request's body: a value in its longest JSON form would need more, two plain ones fit.
 pub const MAX_BODY: usize = 2 << 20;
@@ -36,95 +37,61 @@ pub struct TooLarge {
 
 /// Refuses an operation that is too large to be taken.
 pub fn check(op: &KvOp) -> Result<(), TooLarge> {
-    let at = |field: &'static str| move || field.to_owned();
     match op {
-        KvOp::Get { key: name } | KvOp::Delete { key: name } | KvOp::Add { key: name, .. } => {
-            key(name, at("key"))
+        KvOp::Get { key } | KvOp::Delete { key } | KvOp::Add { key, .. } => {
+            text("key", key, MAX_KEY)
         }
-        KvOp::Put { key: name, value } | KvOp::Append { key: name, value } => {
-            key(name, at("key"))?;
-            self::value(value, at("value"))
+        KvOp::Put { key, value } | KvOp::Append { key, value } => {
+            text("key", key, MAX_KEY)?;
+            text("value", value, MAX_VALUE)
         }
-        KvOp::Cas {
-            key: name,
-            from,
-            to,
-        } => {
-            key(name, at("key"))?;
-            value(from.as_deref().unwrap_or_default(), at("from"))?;
-            value(to, at("to"))
+        KvOp::Cas { key, from, to } => {
+            text("key", key, MAX_KEY)?;
+            text("from", from.as_deref().unwrap_or_default(), MAX_VALUE)?;
+            text("to", to, MAX_VALUE)
         }
         KvOp::Scan(scan) => {
-            key(&scan.from, at("from"))?;
-            key(scan.to.as_deref().unwrap_or_default(), at("to"))?;
-            within(scan.limit, MAX_SCAN, "entries", at("limit"))
+            text("from", &scan.from, MAX_KEY)?;
+            text("to", scan.to.as_deref().unwrap_or_default(), MAX_KEY)?;
+            within("limit", scan.limit, MAX_SCAN, "entries")
         }
-        KvOp::Txn(transaction) => {
-            let (conditions, steps) = (&transaction.conditions, &transaction.steps);
-            within(
-                conditions.len() as u64,
-                MAX_STEPS as u64,
-                "conditions",
-                at("if"),
-            )?;
-            within(steps.len() as u64, MAX_STEPS as u64, "steps", at("steps"))?;
-            for (number, condition) in conditions.iter().enumerate() {
-                self::condition(condition, &|field| format!("if[{number}].{field}"))?;
+        KvOp::Txn(Transaction { conditions, steps }) => {
+            let most = MAX_STEPS as u64;
+            within("if", conditions.len() as u64, most, "conditions")?;
+            within("steps", steps.len() as u64, most, "steps")?;
+            for (at, condition) in conditions.iter().enumerate() {
+                text(format_args!("if[{at}].key"), condition.key(), MAX_KEY)?;
+                if let Condition::Is { value, .. } = condition {
+                    let value = value.as_deref().unwrap_or_default();
+                    text(format_args!("if[{at}].is"), value, MAX_VALUE)?;
+                }
             }
-            for (number, step) in steps.iter().enumerate() {
-                self::step(step, &|field| format!("steps[{number}].{field}"))?;
+            for (at, step) in steps.iter().enumerate() {
+                text(format_args!("steps[{at}].key"), step.key(), MAX_KEY)?;
+                if let Step::Put { value, .. } | Step::Append { value, .. } = step {
+                    text(format_args!("steps[{at}].value"), value, MAX_VALUE)?;
+                }
             }
             Ok(())
         }
         KvOp::Transfer { from, to, .. } => {
-            key(from, at("from"))?;
-            key(to, at("to"))
+            text("from", from, MAX_KEY)?;
+            text("to", to, MAX_KEY)
         }
         KvOp::Register | KvOp::Channel(_) => Ok(()),
     }
 }
 
-fn condition(condition: &Condition, at: &dyn Fn(&str) -> String) -> Result<(), TooLarge> {
-    match condition {
-        Condition::Is { key: name, value } => {
-            key(name, || at("key"))?;
-            self::value(value.as_deref().unwrap_or_default(), || at("is"))
-        }
-        Condition::AtLeast { key: name, .. } => key(name, || at("key")),
-    }
+fn text(field: impl Display, text: &str, limit: usize) -> Result<(), TooLarge> {
+    within(field, text.len() as u64, limit as u64, "bytes")
 }
 
-fn step(step: &Step, at: &dyn Fn(&str) -> String) -> Result<(), TooLarge> {
-    match step {
-        Step::Get { key: name } | Step::Delete { key: name } | Step::Add { key: name, .. } => {
-            key(name, || at("key"))
-        }
-        Step::Put { key: name, value } | Step::Append { key: name, value } => {
-            key(name, || at("key"))?;
-            self::value(value, || at("value"))
-        }
-    }
-}
-
-fn key(key: &str, field: impl FnOnce() -> String) -> Result<(), TooLarge> {
-    within(key.len() as u64, MAX_KEY as u64, "bytes", field)
-}
-
-fn value(value: &str, field: impl FnOnce() -> String) -> Result<(), TooLarge> {
-    within(value.len() as u64, MAX_VALUE as u64, "bytes", field)
-}
-
-fn within(
-    found: u64,
-    limit: u64,
-    unit: &'static str,
-    field: impl FnOnce() -> String,
-) -> Result<(), TooLarge> {
+fn within(field: impl Display, found: u64, limit: u64, unit: &'static str) -> Result<(), TooLarge> {
     if found <= limit {
         return Ok(());
     }
     Err(TooLarge {
-        field: field(),
+        field: field.to_string(),
         found,
         limit,
         unit,

@@ -452,18 +452,11 @@ impl TryFrom<ConditionFields> for Condition {
 
 impl From<Condition> for ConditionFields {
     fn from(condition: Condition) -> Self {
-        match condition {
-            Condition::Is { key, value } => Self {
-                key,
-                is: Some(value),
-                at_least: None,
-            },
-            Condition::AtLeast { key, amount } => Self {
-                key,
-                is: None,
-                at_least: Some(amount),
-            },
-        }
+        let (key, is, at_least) = match condition {
+            Condition::Is { key, value } => (key, Some(value), None),
+            Condition::AtLeast { key, amount } => (key, None, Some(amount)),
+        };
+        Self { key, is, at_least }
     }
 }
 

@@ -20,6 +20,8 @@ pub struct Catalog {
 }
 
 /// A cluster of which nothing can be restored.
+#[derive(Debug, thiserror::Error)]
+#[error("cluster {cluster} can't be restored: {why}")]
 pub struct Unreadable {
     pub cluster: ClusterId,
     pub why: String,
@@ -84,13 +86,8 @@ impl Catalog {
                     && manifest.lineage.is_restored()
                     && !matches!(wanted.point, Point::Index(_)) =>
             {
-                ArchiveError::Incomplete {
-                    what: format!("cluster {newest}: {what}"),
-                    left: Box::new(Wanted {
-                        cluster: Which::Named(*earlier),
-                        ..wanted.clone()
-                    }),
-                }
+                let what = format!("cluster {newest}: {what}");
+                wanted.incomplete(what, Which::Named(*earlier), wanted.point)
             }
             (error, _) => error,
         }
@@ -131,13 +128,10 @@ impl Catalog {
         };
         match (chosen, instead) {
             (Some(chosen), None) => Ok(chosen),
-            (Some((name, _)), Some(later)) => Err(ArchiveError::Incomplete {
-                what: format!("{later}; it may be the newest"),
-                left: Box::new(Wanted {
-                    cluster: Which::Named(*name),
-                    ..wanted.clone()
-                }),
-            }),
+            (Some((name, _)), Some(later)) => {
+                let what = format!("{later}; it may be the newest");
+                Err(wanted.incomplete(what, Which::Named(*name), wanted.point))
+            }
             (None, Some(unreadable)) => Err(ArchiveError::Refused(unreadable.to_string())),
             (None, None) if names.is_empty() => Err(ArchiveError::Refused(NONE.into())),
             (None, None) => Err(ArchiveError::Refused(format!(
@@ -148,13 +142,3 @@ impl Catalog {
 }
 
 pub(crate) const NONE: &str = "no cluster was archived there";
-
-impl std::fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "cluster {} can't be restored: {}",
-            self.cluster, self.why
-        )
-    }
-}

@@ -46,16 +46,10 @@ pub struct LogObject {
 
 impl LogObject {
     pub fn joined(folder: &str, span: LogPiece, latest_ms: u64) -> Self {
-        let LogPiece {
-            first,
-            last,
-            term,
-            snapshot,
-        } = span;
         Self {
             span,
             latest_ms: Some(latest_ms),
-            name: format!("{folder}/{first:020}-{last:020}.{term:010}.{snapshot}.{latest_ms}"),
+            name: format!("{folder}/{}.{}.{latest_ms}", span.stem(), span.snapshot),
         }
     }
 
@@ -107,16 +101,10 @@ impl Shard {
     }
 
     pub fn piece(&self, piece: LogPiece) -> String {
-        let LogPiece {
-            first,
-            last,
-            term,
-            snapshot,
-        } = piece;
-        let name = format!("{}/{first:020}-{last:020}.{term:010}", self.log());
-        match snapshot {
+        let name = format!("{}/{}", self.log(), piece.stem());
+        match piece.snapshot {
             0 => name,
-            _ => format!("{name}.{snapshot}"),
+            snapshot => format!("{name}.{snapshot}"),
         }
     }
 }
@@ -134,6 +122,10 @@ pub fn term_of_part(name: &str) -> Option<Term> {
 }
 
 impl LogPiece {
+    /// What its name begins with.
+    fn stem(&self) -> String {
+        format!("{:020}-{:020}.{:010}", self.first, self.last, self.term)
+    }
     /// The global snapshot before it, and the last entry of that.
     pub(super) fn cut(&self) -> Option<(u64, Index)> {
         (self.snapshot > 0).then(|| (self.snapshot, self.first.saturating_sub(1)))

@@ -66,6 +66,12 @@ impl Archived {
     }
 }
 
+/// The numbers of a shard's manifests.
+pub(super) fn numbers(objects: &dyn Objects, shard: &Shard) -> Result<Vec<u64>> {
+    let listed = objects.list(&shard.manifests())?.into_iter();
+    Ok(listed.filter_map(|one| layout::number(&one.name)).collect())
+}
+
 /// The manifests of a shard.
 #[derive(Default)]
 pub(super) struct Manifests {
@@ -79,13 +85,8 @@ pub(super) struct Manifests {
 
 impl Manifests {
     pub fn read(objects: &dyn Objects, shard: &Shard) -> Result<Self> {
-        let listed = objects.list(&shard.manifests())?;
         let mut found = Self::default();
-        for number in listed
-            .iter()
-            .rev()
-            .filter_map(|one| layout::number(&one.name))
-        {
+        for number in numbers(objects, shard)?.into_iter().rev() {
             found.last = found.last.max(number);
             let name = shard.manifest(number);
             let bytes = objects.read(&name)?;
@@ -167,11 +168,7 @@ impl Manifest {
 
     /// The newest one of a shard.
     pub fn newest(objects: &dyn Objects, shard: &Shard) -> Result<Option<Self>> {
-        let listed = objects.list(&shard.manifests())?;
-        let newest = listed
-            .iter()
-            .filter_map(|one| layout::number(&one.name))
-            .max();
+        let newest = numbers(objects, shard)?.into_iter().max();
         newest
             .map(|number| Self::read(objects, shard, number))
             .transpose()

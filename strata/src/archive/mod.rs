@@ -104,6 +104,11 @@ impl ArchiveError {
         }
     }
 
+    fn missing(object: &str) -> Self {
+        let object = object.to_owned();
+        Self::Missing { object }
+    }
+
     /// The object that is damaged or gone, if that is what is wrong.
     fn damaged(&self) -> Option<&str> {
         match self {

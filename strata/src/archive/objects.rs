@@ -139,9 +139,7 @@ impl Objects for MemoryObjects {
         let state = self.0.lock();
         state.reach(name)?;
         let found = state.objects.get(name).cloned();
-        found.ok_or_else(|| ArchiveError::Missing {
-            object: name.to_owned(),
-        })
+        found.ok_or_else(|| ArchiveError::missing(name))
     }
 
     fn list(&self, folder: &str) -> Result<Vec<Listed>> {

@@ -98,16 +98,6 @@ pub fn follow<T>(
     }
 }
 
-fn incomplete(wanted: &Wanted, what: String, point: Point) -> ArchiveError {
-    ArchiveError::Incomplete {
-        what,
-        left: Box::new(Wanted {
-            point,
-            ..wanted.clone()
-        }),
-    }
-}
-
 /// Of the gap after `reached`, in a log that went on to `end`.
 fn missing(stock: &Stock, reached: Index, end: Index) -> String {
     let last = stock
@@ -147,7 +137,7 @@ fn index(objects: &dyn Objects, wanted: &Wanted, stock: &Stock, end: Index) -> R
         }
         _ => return Ok(index),
     };
-    Err(incomplete(wanted, what, Point::Index(reached)))
+    Err(wanted.incomplete(what, wanted.cluster, Point::Index(reached)))
 }
 
 /// The last entry that was archived by this time; 0: none that can be restored. A time that goes back counts as the latest before it
@@ -243,7 +233,7 @@ fn snapshot(
         if reached < needed {
             let gap = missing(stock, reached, ends[shard]);
             let what = format!("snapshot @{newest} can't be reached: in shard {shard} {gap}");
-            return Err(incomplete(wanted, what, Point::Time(number)));
+            return Err(wanted.incomplete(what, wanted.cluster, Point::Time(number)));
         }
     }
     Ok((number, cuts))

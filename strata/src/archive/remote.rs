@@ -187,19 +187,23 @@ impl Remote {
         parts.chain(names.map(Into::into)).collect()
     }
 
+    /// Waits for a request about this object or folder.
+    fn ask<T>(
+        &self,
+        name: &str,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T> {
+        self.requests.wait(request).map_err(|error| match error {
+            object_store::Error::NotFound { .. } => ArchiveError::missing(name),
+            error => failure(name, error),
+        })
+    }
+
     fn put_as(&self, name: &str, bytes: Bytes, mode: PutMode) -> object_store::Result<()> {
         let path = self.path(name);
         let options = PutOptions::from(mode);
         let put = self.store.put_opts(&path, bytes.into(), options);
         self.requests.wait(put).map(|_| ())
-    }
-}
-
-fn error(name: &str, error: object_store::Error) -> ArchiveError {
-    let object = name.to_owned();
-    match error {
-        object_store::Error::NotFound { .. } => ArchiveError::Missing { object },
-        error => failure(name, error),
     }
 }
 
@@ -230,7 +234,7 @@ impl Objects for Remote {
             match self.requests.wait(self.store.head(&self.path(name))) {
                 Ok(_) => return Ok(false),
                 Err(object_store::Error::NotFound { .. }) => {}
-                Err(cause) => return Err(error(name, cause)),
+                Err(cause) => return Err(failure(name, cause)),
             }
         }
         Err(ArchiveError::failed(
@@ -255,16 +259,13 @@ impl Objects for Remote {
     fn read(&self, name: &str) -> Result<Bytes> {
         let path = self.path(name);
         let read = async { self.store.get(&path).await?.bytes().await };
-        self.requests.wait(read).map_err(|cause| error(name, cause))
+        self.ask(name, read)
     }
 
     fn list(&self, folder: &str) -> Result<Vec<Listed>> {
         let path = self.path(folder);
         let listed = self.store.list(Some(&path)).try_collect::<Vec<_>>();
-        let listed = self
-            .requests
-            .wait(listed)
-            .map_err(|cause| error(folder, cause))?;
+        let listed = self.ask(folder, listed)?;
         let mut found: Vec<Listed> = listed
             .into_iter()
             .filter_map(|meta| {
@@ -281,10 +282,7 @@ impl Objects for Remote {
     fn folders(&self, folder: &str) -> Result<Vec<String>> {
         let path = self.path(folder);
         let listed = self.store.list_with_delimiter(Some(&path));
-        let listed = self
-            .requests
-            .wait(listed)
-            .map_err(|cause| error(folder, cause))?;
+        let listed = self.ask(folder, listed)?;
         let names = listed.common_prefixes.iter();
         let mut names: Vec<String> = names
             .filter_map(|path| path.filename().map(str::to_owned))
@@ -296,7 +294,7 @@ impl Objects for Remote {
     fn remove(&self, name: &str) -> Result<()> {
         match self.requests.wait(self.store.delete(&self.path(name))) {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-            Err(cause) => Err(error(name, cause)),
+            Err(cause) => Err(failure(name, cause)),
         }
     }
 }

@@ -51,6 +51,13 @@ pub struct Wanted {
 }
 
 impl Wanted {
+    /// This can't be had, because of `what`; that point of that cluster can.
+    pub(super) fn incomplete(&self, what: String, cluster: Which, point: Point) -> ArchiveError {
+        let mut left = Box::new(self.clone());
+        (left.cluster, left.point) = (cluster, point);
+        ArchiveError::Incomplete { what, left }
+    }
+
     /// Cluster and point, as `strata restore` is told them.
     pub fn flags(&self) -> String {
         let to = match self.point {
@@ -158,14 +165,9 @@ impl Plan {
         wanted: &Wanted,
         into: Arc<dyn Disk>,
     ) -> Result<RestoredCluster> {
-        let mut sources = self.shards.iter();
-        let log = |shard, log: &mut DeltaLog| {
-            let none = || ArchiveError::corrupt("manifest", "a shard is missing");
-            let source = sources.next().ok_or_else(none)?;
-            Ok((
-                source,
-                source.fetch_log(objects, wanted, self.cluster, shard, log)?,
-            ))
+        let log = |shard, source, log: &mut DeltaLog| {
+            let restored = Source::fetch_log(source, objects, wanted, self.cluster, shard, log)?;
+            Ok((source, restored))
         };
         let files = |part: Arc<dyn Disk>, (source, restored): (&Source, RestoredCluster)| {
             let files = source.fetch_files(objects, part.as_ref(), restored.lineage)?;
@@ -175,7 +177,7 @@ impl Plan {
                 ..restored
             })
         };
-        let mut restored = store::make(&into, &self.layout, log, files)?;
+        let mut restored = store::make(&into, &self.layout, &self.shards, log, files)?;
         let other_shards = restored.split_off(1);
         Ok(RestoredCluster {
             other_shards,

@@ -54,10 +54,8 @@ pub fn sweep(
         }
         objects.remove_folder(&folder)?;
     }
-    for listed in objects.list(&shard.manifests())? {
-        if let Some(number) = layout::number(&listed.name)
-            && number + MANIFESTS_KEPT <= manifest.number
-        {
+    for number in super::manifest::numbers(objects, shard)? {
+        if number + MANIFESTS_KEPT <= manifest.number {
             objects.remove(&shard.manifest(number))?;
         }
     }

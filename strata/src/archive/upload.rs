@@ -3,11 +3,9 @@
 //! Each part is sent as soon as it is full, and sent again as long as there is patience, so an archive that is away for a
 //! while costs what had not arrived, and memory holds one part.
 
-use super::layout::Shard;
 use super::manifest::Part;
-use super::{ArchiveError, Objects, Result};
+use super::{ArchiveError, Result};
 use crate::disk::DiskFile;
-use crate::types::Term;
 use bytes::Bytes;
 use std::io;
 use std::time::{Duration, Instant};
@@ -16,33 +14,21 @@ pub const PART_BYTES: usize = 16 << 20;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
+type Put<'a> = dyn Fn(usize, Bytes) -> Result<()> + Sync + 'a;
+
 /// See the module.
 pub struct Upload<'a> {
-    objects: &'a dyn Objects,
-    shard: &'a Shard,
-    /// As a data folder calls it.
-    file: &'a str,
-    term: Term,
-    patience: Duration,
+    /// Stores the part of this number.
+    put: &'a Put<'a>,
     buffer: Vec<u8>,
     sent: u64,
     parts: Vec<Part>,
 }
 
 impl<'a> Upload<'a> {
-    pub fn new(
-        objects: &'a dyn Objects,
-        shard: &'a Shard,
-        file: &'a str,
-        term: Term,
-        patience: Duration,
-    ) -> Self {
+    pub fn new(put: &'a Put<'a>) -> Self {
         Self {
-            objects,
-            shard,
-            file,
-            term,
-            patience,
+            put,
             buffer: Vec::new(),
             sent: 0,
             parts: Vec::new(),
@@ -59,8 +45,7 @@ impl<'a> Upload<'a> {
 
     fn send(&mut self) -> Result<()> {
         let bytes = Bytes::from(std::mem::take(&mut self.buffer));
-        let name = self.shard.part(self.file, self.term, self.parts.len());
-        patiently(self.patience, || self.objects.put(&name, bytes.clone()))?;
+        (self.put)(self.parts.len(), bytes.clone())?;
         self.sent += bytes.len() as u64;
         self.parts.push(Part {
             bytes: bytes.len() as u64,

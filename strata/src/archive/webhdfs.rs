@@ -402,9 +402,7 @@ impl Refusal {
     fn about(self, name: &str) -> ArchiveError {
         match self {
             Refusal::Node(why) | Refusal::Request(why) => ArchiveError::failed(name, why),
-            Refusal::Missing => ArchiveError::Missing {
-                object: name.to_owned(),
-            },
+            Refusal::Missing => ArchiveError::missing(name),
         }
     }
 }

@@ -269,6 +269,10 @@ impl Writer {
         Ok(parts)
     }
 
+    fn put(&self, name: &str, bytes: bytes::Bytes) -> Result<()> {
+        patiently(self.patience, || self.objects.put(name, bytes.clone()))
+    }
+
     fn log(
         &self,
         claim: &Claim,
@@ -292,8 +296,7 @@ impl Writer {
             entries,
         }
         .encode();
-        let name = shard.piece(piece);
-        patiently(self.patience, || self.objects.put(&name, bytes.clone()))?;
+        self.put(&shard.piece(piece), bytes.clone())?;
         Ok(ArchiveOutcome::Logged {
             first: piece.first,
             last: piece.last,
@@ -413,15 +416,12 @@ impl Writer {
         let plan = chain::plan(Mode::Levels, &chain, state, changed);
         let mut file = FileRef::planned(plan, meta, captured.root, time_ms);
         let (name, header) = (file.name.clone(), file.header(claim.lineage));
-        let objects = self.objects.as_ref();
-        let mut upload = Upload::new(objects, shard, &name, claim.term, self.patience);
+        let put = |part, bytes| self.put(&shard.part(&name, claim.term, part), bytes);
+        let mut upload = Upload::new(&put);
         let pages = captured.pages(plan.base);
         let written = file::write_to(&mut upload, &name, &header, pages, self.pace.as_ref());
         if let Some(what) = captured.broken() {
-            return Err(ArchiveError::Failed {
-                object: file.name,
-                why: what.to_owned(),
-            });
+            return Err(ArchiveError::failed(&name, what));
         }
         let written = written?;
         let parts = upload.finish()?;
@@ -443,13 +443,9 @@ impl Writer {
         // One of ours whose answer was lost is there already.
         if !made && objects.read(&name)? != bytes {
             let other = Manifest::read(objects, shard, next.number)?;
-            return match supersedes(&other, claim) {
-                Some(why) => Ok(Some(why)),
-                None => Err(ArchiveError::Failed {
-                    object: name,
-                    why: format!("an earlier leader, {}, has made it meanwhile", other.server),
-                }),
-            };
+            let why = format!("an earlier leader, {}, has made it meanwhile", other.server);
+            let failed = ArchiveError::failed(&name, why);
+            return supersedes(&other, claim).map(Some).ok_or(failed);
         }
         // Numbers of the past are free again: whoever is that late must not remove anything.
         let newest = Manifest::newest(objects, shard)?;

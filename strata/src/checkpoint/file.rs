@@ -13,9 +13,9 @@
 
 use super::blocks::{Block, Blocks};
 use super::pace::Walk;
-use super::{CheckpointError, Lineage, Pace, Root, corrupt, io_error};
+use super::{CheckpointError, Lineage, Pace, Root, corrupt, io_error, refused};
 use crate::bugs::{Bug, planted};
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, found};
 use crate::pages::{Chosen, Key, Leaf, Lsn, Page};
 use crate::types::{Index, SnapshotMeta};
 use crate::version;
@@ -150,10 +150,7 @@ impl Writer<'_> {
     }
 
     fn refuse<T>(&self, what: String) -> Result<T, CheckpointError> {
-        Err(CheckpointError::Refused {
-            file: self.name.to_owned(),
-            what,
-        })
+        Err(refused(self.name, what))
     }
 
     fn take(&mut self, low: &Key, high: Option<&Key>, leaf: &Leaf) -> Result<(), CheckpointError> {
@@ -263,11 +260,10 @@ pub fn read_back(
         if let Some(walk) = &mut walk {
             walk.rest(block.offset);
         }
-        let (pages, error) = match reader.read(block) {
-            Ok(pages) => (pages, None),
-            Err(error) => (Vec::new(), Some(error)),
-        };
-        pages.into_iter().map(Ok).chain(error.map(Err))
+        match reader.read(block) {
+            Ok(pages) => pages.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        }
     });
     pages.each(|low, high, leaf| {
         let page = read.next().transpose()?;
@@ -317,10 +313,8 @@ pub fn replace_header(
     };
     let mut json = serde_json::to_vec(header).expect("a header is plain data");
     if json.len() > room {
-        return Err(CheckpointError::Refused {
-            file: name.to_owned(),
-            what: format!("its header of {room} bytes has no room for {}", json.len()),
-        });
+        let what = format!("its header of {room} bytes has no room for {}", json.len());
+        return Err(refused(name, what));
     }
     json.resize(room, b' ');
     let head = head(version, &json);
@@ -503,8 +497,5 @@ fn checksum(block: u64, payload: &[u8]) -> u32 {
 
 /// Removes what a write that failed may have left; used where the caller goes on.
 pub fn discard(disk: &dyn Disk, name: &str) -> io::Result<()> {
-    match disk.remove(name) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    found(disk.remove(name)).map(drop)
 }

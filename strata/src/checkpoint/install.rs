@@ -3,7 +3,7 @@
 use super::chain::{self, Plan};
 use super::spool::Spool;
 use super::staging::{self, Staging};
-use super::{CheckpointError, Checkpoints, FileRef, Lineage, Loaded, Result, Root, lazy};
+use super::{Checkpoints, FileRef, Lineage, Loaded, Result, Root, lazy, machine_of};
 use crate::machine::{Capture, Machine};
 use crate::pages::{Broken, Chosen, Pages};
 use crate::raft::ImagePiece;
@@ -95,10 +95,7 @@ impl Checkpoints {
                 Pages::build(all).map_err(|error| staging::corrupt(error.to_string()))?
             }
         };
-        Machine::from_pages(pages, meta.index).map_err(|source| CheckpointError::Image {
-            file: staging::NAME.into(),
-            source,
-        })
+        machine_of(staging::NAME, pages, meta.index)
     }
 
     /// The state of the newest checkpoint, all of which was read, with as much of it in memory as may be.

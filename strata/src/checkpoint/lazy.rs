@@ -9,8 +9,8 @@
 
 use super::file::Reader;
 use super::last_read::{LastRead, Read};
-use super::restore::{follows, open_named};
-use super::{Block, Blocks, CheckpointError, FileRef, Lineage, Root, corrupt};
+use super::restore::{follows, has_root, open_named};
+use super::{Block, Blocks, CheckpointError, FileRef, Lineage, Root, corrupt, machine_of};
 use crate::bugs::{Bug, planted};
 use crate::disk::Disk;
 use crate::machine::Machine;
@@ -91,15 +91,11 @@ pub fn open(
         return Ok(None);
     };
     let tip = &rest.chain.tip;
-    let machine = Machine::from_pages(pages, tip.meta.index);
+    let machine = machine_of(&tip.name, pages, tip.meta.index);
     if let Some(broken) = rest.chain.broken.get() {
         return Err(corrupt(&tip.name, 0, &*broken.what));
     }
-    let machine = machine.map_err(|source| CheckpointError::Image {
-        file: tip.name.clone(),
-        source,
-    })?;
-    Ok(Some(Later { machine, rest }))
+    machine.map(|machine| Some(Later { machine, rest }))
 }
 
 /// The state at the end of a chain with nothing where it can't be read.
@@ -132,13 +128,7 @@ fn prepare(
         parts: lows.iter().map(|(low, _)| (low.clone(), true)).collect(),
         ..Proof::default()
     };
-    let chain = Arc::new(Chain::new(
-        files,
-        tip,
-        proof,
-        Arc::default(),
-        memory.is_none(),
-    ));
+    let chain = Arc::new(Chain::new(files, tip, proof, memory.is_none()));
     let (pages, parts) = Pages::of_parts(lows, chain.clone(), tip.meta.index, size, tip.root.0);
     let absent = pages.absent().clone();
     let rest = Rest {
@@ -208,33 +198,22 @@ impl Chain {
         };
         let known = before.and_then(|before| before.files.lock().clone());
         let files = Files::open(disk, lineage, chain, known.as_deref(), false)?;
+        let mut chain = Chain::new(files, tip, Proof::default(), false);
         // One that was broken led to another state, of which nothing is in its files.
-        let sound = before.filter(|before| before.broken.get().is_none());
-        let broken = sound.map(|before| before.broken.clone());
-        let chain = Chain::new(
-            files,
-            tip,
-            Proof::default(),
-            broken.unwrap_or_default(),
-            false,
-        );
+        if let Some(sound) = before.filter(|before| before.broken.get().is_none()) {
+            chain.broken = sound.broken.clone();
+        }
         Ok(Some(Arc::new(chain)))
     }
 
-    fn new(
-        files: Files,
-        tip: &FileRef,
-        proof: Proof,
-        broken: Arc<OnceLock<Broken>>,
-        keeps_all: bool,
-    ) -> Self {
+    fn new(files: Files, tip: &FileRef, proof: Proof, keeps_all: bool) -> Self {
         Self {
             files: Mutex::new(Some(Arc::new(files))),
             tip: tip.clone(),
             unread: AtomicUsize::new(proof.parts.len()),
             proof: Mutex::new(proof),
             hurried: Mutex::default(),
-            broken,
+            broken: Arc::default(),
             keeps_all,
         }
     }
@@ -259,12 +238,8 @@ impl Chain {
             if self.keeps_all {
                 *self.files.lock() = None;
             }
-            if Root(proof.sum) != self.tip.root {
-                let found = Root(proof.sum);
-                let what = format!(
-                    "{}: the chain gives a state of root {found}, not {}",
-                    self.tip.name, self.tip.root
-                );
+            if let Err(what) = has_root(&self.tip, Root(proof.sum)) {
+                let what = format!("{}: {what}", self.tip.name);
                 let _ = self.broken.set(Broken { what, range: None });
             }
         }

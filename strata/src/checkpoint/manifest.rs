@@ -7,14 +7,13 @@ use super::chain::Plan;
 use super::file::FileHeader;
 use super::{CheckpointError, FOLDER, Lineage, Root, corrupt, io_error};
 use crate::bugs::{Bug, planted};
-use crate::disk::{Disk, line};
+use crate::disk::{Disk, found, line};
 use crate::log;
 use crate::pages::Size;
 use crate::store::owner;
 use crate::types::{Index, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::io;
 
 pub const NAME: &str = "MANIFEST";
 /// 3: files may be noted as proved.
@@ -245,23 +244,13 @@ impl Manifest {
 /// A file that is only made in a folder with a manifest, if there is one.
 pub fn leftover(disk: &dyn Disk) -> Result<Option<String>, CheckpointError> {
     let beside = |file: &String| [owner::NAME, log::REACH].contains(&file.as_str());
-    for folder in [FOLDER, log::FOLDER, log::ARCHIVE, ""] {
-        match disk.list(folder) {
-            Ok(files) if folder.is_empty() => {
-                if let Some(file) = files.into_iter().find(beside) {
-                    return Ok(Some(file));
-                }
-            }
-            Ok(files) => {
-                if let Some(file) = files.first() {
-                    return Ok(Some(format!("{folder}/{file}")));
-                }
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(io_error(folder)(source)),
+    let list = |folder| found(disk.list(folder)).map_err(io_error(folder));
+    for folder in [FOLDER, log::FOLDER, log::ARCHIVE] {
+        if let Some(file) = list(folder)?.unwrap_or_default().first() {
+            return Ok(Some(format!("{folder}/{file}")));
         }
     }
-    Ok(None)
+    Ok(list("")?.into_iter().flatten().find(beside))
 }
 
 #[cfg(test)]

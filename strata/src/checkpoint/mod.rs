@@ -37,8 +37,8 @@ pub use restore::Loaded;
 
 use crate::bugs::{Bug, planted};
 use crate::disk::Disk;
-use crate::machine::{Capture, ImageError};
-use crate::pages::{Chosen, Page, PageSource, Size};
+use crate::machine::{Capture, ImageError, Machine};
+use crate::pages::{Chosen, Page, PageSource, Pages, Size};
 use crate::types::{Index, SnapshotMeta};
 pub use crate::types::{Lineage, Root};
 use chain::{Mode, Plan};
@@ -305,10 +305,7 @@ impl Checkpoints {
             pace,
         );
         if let Some(what) = captured.broken() {
-            return Err(CheckpointError::Refused {
-                file: name,
-                what: what.to_owned(),
-            });
+            return Err(refused(&name, what));
         }
         let file = written?;
         self.commit(file.clone(), lineage, 0)?;
@@ -329,8 +326,7 @@ impl Checkpoints {
                 "there is no state at {} that it could be based on",
                 file.base
             );
-            let file = file.name;
-            return Err(CheckpointError::Refused { file, what });
+            return Err(refused(&file.name, what));
         }
         let disk = self.disk.as_ref();
         let header = file.header(lineage);
@@ -383,6 +379,17 @@ pub(crate) fn io_error(file: &str) -> impl Fn(io::Error) -> CheckpointError + Co
         file: file.to_owned(),
         source,
     }
+}
+
+fn refused(file: &str, what: impl Into<String>) -> CheckpointError {
+    let (file, what) = (file.to_owned(), what.into());
+    CheckpointError::Refused { file, what }
+}
+
+/// The state whose pages came of this file.
+fn machine_of(file: &str, pages: Pages, applied: Index) -> Result<Machine> {
+    let file = file.to_owned();
+    Machine::from_pages(pages, applied).map_err(|source| CheckpointError::Image { file, source })
 }
 
 pub(crate) fn corrupt(file: &str, offset: u64, what: impl Into<String>) -> CheckpointError {

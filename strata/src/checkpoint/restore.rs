@@ -6,7 +6,7 @@
 
 use super::file::Reader;
 use super::lazy::Rest;
-use super::{Block, CheckpointError, FileRef, Lineage, Root, corrupt};
+use super::{Block, CheckpointError, FileRef, Lineage, Root, corrupt, machine_of};
 use crate::disk::Disk;
 use crate::machine::Machine;
 use crate::pages::overlay::{covers, overlay};
@@ -51,28 +51,22 @@ pub fn load(
         if at == 0 {
             loaded.deltas = began.elapsed();
         }
-        let pages = read_file(disk, lineage, file, &resolved, threads, &mut loaded)?;
+        let reader = open_named(disk, lineage, file)?;
+        let pages = read_file(&reader, &resolved, threads, &mut loaded)?;
         resolved = overlay(resolved, pages);
     }
     let pages = Pages::build(resolved).map_err(|error| corrupt(&tip.name, 0, error.to_string()))?;
-    if Root(pages.sum()) != tip.root {
-        return Err(corrupt(
-            &tip.name,
-            0,
-            format!(
-                "the chain gives a state of root {}, not {}",
-                Root(pages.sum()),
-                tip.root
-            ),
-        ));
-    }
-    loaded.machine =
-        Machine::from_pages(pages, tip.meta.index).map_err(|source| CheckpointError::Image {
-            file: tip.name.clone(),
-            source,
-        })?;
+    has_root(tip, Root(pages.sum())).map_err(|what| corrupt(&tip.name, 0, what))?;
+    loaded.machine = machine_of(&tip.name, pages, tip.meta.index)?;
     loaded.full = began.elapsed() - loaded.deltas;
     Ok(loaded)
+}
+
+/// Whether what a chain gave is the state that its newest file names.
+pub(super) fn has_root(tip: &FileRef, found: Root) -> Result<(), String> {
+    let named = tip.root;
+    let what = || format!("the chain gives a state of root {found}, not {named}");
+    (found == named).then_some(()).ok_or_else(what)
 }
 
 /// Whether a file is based on the one before it in the chain.
@@ -109,14 +103,11 @@ pub(super) fn open_named(
 
 /// The pages of one file that `resolved` does not hide.
 fn read_file(
-    disk: &dyn Disk,
-    lineage: Lineage,
-    file: &FileRef,
+    reader: &Reader,
     resolved: &[Page],
     threads: usize,
     loaded: &mut Loaded,
 ) -> Result<Vec<Page>, CheckpointError> {
-    let reader = open_named(disk, lineage, file)?;
     let hidden = |block: &Block<'_>| covers(resolved, block.low, block.high);
     let wanted: Vec<Block<'_>> = reader
         .blocks
@@ -133,17 +124,14 @@ fn read_file(
 }
 
 /// Drops pages that are hidden. If most are, the others are copied, so that the block's buffer can go.
-fn visible(pages: Vec<Page>, resolved: &[Page]) -> Vec<Page> {
+fn visible(mut pages: Vec<Page>, resolved: &[Page]) -> Vec<Page> {
     if resolved.is_empty() {
         return pages;
     }
     let count = pages.len();
-    let kept: Vec<Page> = pages
-        .into_iter()
-        .filter(|page| !covers(resolved, &page.low, page.high.as_deref()))
-        .collect();
-    if kept.len() * LEAST_USED >= count {
-        return kept;
+    pages.retain(|page| !covers(resolved, &page.low, page.high.as_deref()));
+    if pages.len() * LEAST_USED >= count {
+        return pages;
     }
-    kept.iter().map(Page::detached).collect()
+    pages.iter().map(Page::detached).collect()
 }

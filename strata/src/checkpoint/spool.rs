@@ -1,8 +1,7 @@
 //! An image that is larger than memory: its pieces wait in a file, and become a state whose parts are read from there.
 
 use super::file::decode_pages;
-use super::last_read::LastRead;
-use super::staging::{Held, Run, corrupt};
+use super::staging::{Held, Layer, Run, corrupt};
 use super::{CheckpointError, FOLDER, io_error};
 use crate::disk::{Disk, DiskFile};
 use crate::pages::overlay::{covers, overlay};
@@ -61,20 +60,11 @@ pub struct Merged {
     broken: OnceLock<Broken>,
 }
 
-struct Layer {
-    runs: Vec<Run>,
-    last: LastRead,
-}
-
 impl Merged {
     /// `layers`: the newest first.
-    pub fn new(layers: impl Iterator<Item = Vec<Run>>, spool: Spool, live: Option<Pages>) -> Self {
-        let layers = layers.map(|runs| Layer {
-            runs,
-            last: LastRead::default(),
-        });
+    pub fn new(layers: Vec<Layer>, spool: Spool, live: Option<Pages>) -> Self {
         Self {
-            layers: layers.collect(),
+            layers,
             spool,
             live,
             broken: OnceLock::new(),

@@ -5,6 +5,7 @@
 //! arrived, and nothing else. Where memory is limited, pieces wait in a file: see [`super::spool`].
 
 use super::file::decode_pages;
+use super::last_read::LastRead;
 use super::spool::{Merged, Spool};
 use super::{CheckpointError, Root};
 use crate::pages::overlay::overlay;
@@ -18,10 +19,17 @@ pub const NAME: &str = "image from the leader";
 
 pub struct Staging {
     pub base: Index,
-    /// By target, the newest last; the runs of each are sorted.
-    layers: Vec<(Index, Vec<Run>)>,
+    /// The newest last.
+    layers: Vec<Layer>,
     /// `None`: pieces stay in memory.
     spool: Option<Spool>,
+}
+
+/// Pieces of the state at one index, in the order of their keys.
+pub struct Layer {
+    target: Index,
+    pub runs: Vec<Run>,
+    pub last: LastRead,
 }
 
 /// The pages of a piece, and what they span.
@@ -58,18 +66,23 @@ impl Staging {
         };
         let (low, high) = (first.low.clone(), last.high.clone());
         // A page that straddles the place where a transfer broke comes again, perhaps cut otherwise.
-        let continues = self.layers.last().is_some_and(|(before, layer)| {
-            let end = layer.last().map(|last| last.high.as_ref());
-            *before == target && end.is_none_or(|end| end.is_some_and(|end| *end <= low))
-        });
+        let goes_on = |layer: &Layer| {
+            let end = layer.runs.last().and_then(|last| last.high.as_ref());
+            layer.target == target && end.is_some_and(|end| *end <= low)
+        };
+        let continues = self.layers.last().is_some_and(goes_on);
         let held = match &mut self.spool {
             None => Held::Here(pages),
             Some(spool) => spool.put(&data)?,
         };
         let run = Run { low, high, held };
         match self.layers.last_mut() {
-            Some((_, layer)) if continues => layer.push(run),
-            _ => self.layers.push((target, vec![run])),
+            Some(layer) if continues => layer.runs.push(run),
+            _ => self.layers.push(Layer {
+                target,
+                runs: vec![run],
+                last: LastRead::default(),
+            }),
         }
         Ok(piece.reached)
     }
@@ -82,12 +95,12 @@ impl Staging {
         live: Option<Pages>,
     ) -> Result<Pages, CheckpointError> {
         let live = live.filter(|_| self.base > 0);
-        let layers = self.layers.into_iter().rev().map(|(_, runs)| runs);
+        let layers = self.layers.into_iter().rev();
         let pages = match self.spool {
-            Some(spool) => Merged::new(layers, spool, live).pages(target)?,
+            Some(spool) => Merged::new(layers.collect(), spool, live).pages(target)?,
             None => {
-                let layers = layers.map(|runs| {
-                    let pages = runs.into_iter().flat_map(|run| match run.held {
+                let layers = layers.map(|layer| {
+                    let pages = layer.runs.into_iter().flat_map(|run| match run.held {
                         Held::Here(pages) => pages,
                         Held::There { .. } => unreachable!("there is no spool"),
                     });

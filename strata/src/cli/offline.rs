@@ -5,7 +5,6 @@ use crate::archive::named::NamedPoint;
 use crate::archive::restore::{RestoredCluster, Wanted, Which, accepting_loss, restore_folder};
 use crate::archive::running::Running;
 use crate::archive::{self, ArchiveError, Objects};
-use crate::disk::RealDisk;
 use crate::offline::{self, Finding, Point, Restored};
 use crate::types::{ClusterId, ServerId};
 use clap::Args;
@@ -96,42 +95,36 @@ fn point(text: &str) -> Result<Point, String> {
     }
 }
 
-/// Opens a folder that must be one of a server.
-fn existing(data: &std::path::Path) -> Result<RealDisk, String> {
-    offline::open(data).map_err(|error| format!("{}: {error}", data.display()))
+impl DataFolder {
+    fn about(&self, error: impl std::fmt::Display) -> String {
+        format!("{}: {error}", self.data.display())
+    }
 }
 
 pub(super) fn inspect(folder: &DataFolder) -> Result<(), String> {
-    let disk = existing(&folder.data)?;
-    let contents =
-        offline::inspect(&disk).map_err(|error| format!("{}: {error}", folder.data.display()))?;
+    let contents = || offline::inspect(&offline::open(&folder.data)?);
+    let contents = contents().map_err(|error| folder.about(error))?;
     print!("{}", contents.describe());
     Ok(())
 }
 
 pub(super) fn verify(folder: &DataFolder) -> Result<(), String> {
-    let disk = existing(&folder.data)?;
-    let findings = offline::verify(&disk, threads(0))
-        .map_err(|error| format!("{}: {error}", folder.data.display()))?;
-    tell(&findings).map_err(|error| format!("{}: {error}", folder.data.display()))
+    let findings = || offline::verify(&offline::open(&folder.data)?, threads(0));
+    let findings = findings().map_err(|error| folder.about(error))?;
+    tell(&findings).map_err(|error| folder.about(error))
 }
 
 /// Prints findings; the first that is broken is an error.
 pub(super) fn tell(findings: &[Finding]) -> Result<(), String> {
-    let mut first = None;
-    for finding in findings {
-        match &finding.state {
-            Ok(state) => println!("ok      {:>12} B  {}: {state}", finding.bytes, finding.what),
-            Err(error) => {
-                println!("BROKEN  {:>12} B  {}: {error}", finding.bytes, finding.what);
-                first.get_or_insert(error);
-            }
+    for Finding { what, bytes, state } in findings {
+        match state {
+            Ok(state) => println!("ok      {bytes:>12} B  {what}: {state}"),
+            Err(error) => println!("BROKEN  {bytes:>12} B  {what}: {error}"),
         }
     }
-    match first {
-        None => Ok(()),
-        Some(error) => Err(error.clone()),
-    }
+    findings
+        .iter()
+        .try_for_each(|one| one.state.clone().map(drop))
 }
 
 pub(super) fn restore(order: &Restore) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! A file of one line of text and, on the next, the CRC32C of the first in hexadecimal. Replaced as a whole: a reader
 //! sees the old line or the new one.
 
-use super::Disk;
+use super::{Disk, found, read_all};
 use crate::version;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -10,13 +10,9 @@ use std::ops::RangeInclusive;
 
 /// Reads the line; `None`: there is no such file. A file that is none of these is [`io::ErrorKind::InvalidData`].
 pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<String>> {
-    let file = match disk.open(name) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
+    let Some(bytes) = found(read_all(disk, name))? else {
+        return Ok(None);
     };
-    let mut bytes = vec![0; file.length()? as usize];
-    file.read_at(0, &mut bytes)?;
     match open(&bytes) {
         Ok(line) => Ok(Some(line.to_owned())),
         Err(what) => Err(io::Error::new(io::ErrorKind::InvalidData, what)),

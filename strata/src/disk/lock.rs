@@ -32,10 +32,8 @@ pub fn exclusive(folder: &Path) -> io::Result<File> {
 /// For who only reads: others may read too, and no server may start. Nothing is written; `None`: no server that locks
 /// has ever used the folder.
 pub fn shared(folder: &Path) -> io::Result<Option<File>> {
-    let file = match File::open(folder.join(NAME)) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
+    let Some(file) = super::found(File::open(folder.join(NAME)))? else {
+        return Ok(None);
     };
     must_hold(file.try_lock_shared(), &file, folder)?;
     Ok(Some(file))
@@ -62,16 +60,13 @@ fn in_use(file: &File) -> io::Error {
         let mut content = [0; 20];
         // Who just took it may not have written yet.
         let read = file.read_exact_at(&mut content, 0);
-        let holder = read
-            .ok()
-            .and_then(|()| {
-                std::str::from_utf8(&content)
-                    .ok()?
-                    .trim()
-                    .parse::<u32>()
-                    .ok()
-            })
-            .map_or("another process".into(), |id| format!("process {id}"));
+        let holder = match (
+            read,
+            String::from_utf8_lossy(&content).trim().parse::<u32>(),
+        ) {
+            (Ok(()), Ok(id)) => format!("process {id}"),
+            _ => "another process".into(),
+        };
         format!("in use by {holder}: stop that first, or name another folder")
     };
     io::Error::new(io::ErrorKind::ResourceBusy, text)

@@ -32,6 +32,22 @@ pub trait Disk: Send + Sync {
     fn create_folder(&self, folder: &str) -> io::Result<()>;
 }
 
+/// `None` where the file or folder is missing.
+pub(crate) fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// All bytes of a file.
+pub(crate) fn read_all(disk: &dyn Disk, name: &str) -> io::Result<Vec<u8>> {
+    let file = disk.open(name)?;
+    let mut bytes = vec![0; file.length()? as usize];
+    file.read_at(0, &mut bytes)?;
+    Ok(bytes)
+}
+
 /// An open file.
 pub trait DiskFile: Send + Sync {
     fn length(&self) -> io::Result<u64>;

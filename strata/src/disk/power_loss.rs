@@ -94,52 +94,43 @@ impl Disk for PowerLossDisk {
 
 struct PowerLossFile(Arc<Mutex<Content>>);
 
-impl PowerLossFile {
-    fn with<T>(&self, act: impl FnOnce(&mut Content) -> io::Result<T>) -> io::Result<T> {
-        act(&mut self.0.lock())
-    }
-}
-
 impl DiskFile for PowerLossFile {
     fn length(&self) -> io::Result<u64> {
-        self.with(|content| Ok(content.len))
+        Ok(self.0.lock().len)
     }
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<()> {
-        self.with(|content| {
-            let end = offset + buf.len() as u64;
-            if end > content.len {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+        let content = self.0.lock();
+        let end = offset + buf.len() as u64;
+        if end > content.len {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        buf.fill(0);
+        let on_disk = content.file.length()?.clamp(offset, end) - offset;
+        content.file.read_at(offset, &mut buf[..on_disk as usize])?;
+        for (at, bytes) in &content.pending {
+            let (from, to) = ((*at).max(offset), (at + bytes.len() as u64).min(end));
+            if from < to {
+                let source = &bytes[(from - at) as usize..(to - at) as usize];
+                buf[(from - offset) as usize..(to - offset) as usize].copy_from_slice(source);
             }
-            buf.fill(0);
-            let on_disk = content.file.length()?.clamp(offset, end) - offset;
-            content.file.read_at(offset, &mut buf[..on_disk as usize])?;
-            for (at, bytes) in &content.pending {
-                let (from, to) = ((*at).max(offset), (at + bytes.len() as u64).min(end));
-                if from < to {
-                    let source = &bytes[(from - at) as usize..(to - at) as usize];
-                    buf[(from - offset) as usize..(to - offset) as usize].copy_from_slice(source);
-                }
-            }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.with(|content| {
-            content.len = content.len.max(offset + bytes.len() as u64);
-            content.pending.push((offset, bytes.to_vec()));
-            Ok(())
-        })
+        let mut content = self.0.lock();
+        content.len = content.len.max(offset + bytes.len() as u64);
+        content.pending.push((offset, bytes.to_vec()));
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.with(|content| {
-            for (at, bytes) in std::mem::take(&mut content.pending) {
-                content.file.write_at(at, &bytes)?;
-            }
-            content.file.sync()
-        })
+        let mut content = self.0.lock();
+        for (at, bytes) in std::mem::take(&mut content.pending) {
+            content.file.write_at(at, &bytes)?;
+        }
+        content.file.sync()
     }
 }
 

@@ -145,15 +145,12 @@ impl SimDisk {
             return false;
         };
         let file = &mut state.files[inode];
-        let flipped = file
-            .durable
-            .get_mut(offset as usize)
-            .map(|byte| *byte ^= 0x10)
-            .is_some();
-        if let Some(byte) = file.current.get_mut(offset as usize) {
-            *byte ^= 0x10;
+        for content in [&mut file.durable, &mut file.current] {
+            if let Some(byte) = content.get_mut(offset as usize) {
+                *byte ^= 0x10;
+            }
         }
-        flipped
+        offset < file.durable.len() as u64
     }
 
     fn step(&self) -> io::Result<MutexGuard<'_, DiskState>> {
@@ -163,16 +160,6 @@ impl SimDisk {
             return Err(io::Error::other("the simulated power is gone"));
         }
         Ok(state)
-    }
-
-    fn file(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let state = self.0.lock();
-        let inode = *state.names.get(name).ok_or_else(|| missing(name))?;
-        Ok(Box::new(SimFile {
-            disk: self.clone(),
-            inode,
-            generation: state.generation,
-        }))
     }
 }
 
@@ -204,11 +191,17 @@ impl Disk for SimDisk {
             }
         }
         drop(state);
-        self.file(name)
+        self.open(name)
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        self.file(name)
+        let state = self.0.lock();
+        let inode = *state.names.get(name).ok_or_else(|| missing(name))?;
+        Ok(Box::new(SimFile {
+            disk: self.clone(),
+            inode,
+            generation: state.generation,
+        }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -216,13 +209,10 @@ impl Disk for SimDisk {
         let inode = state.names.remove(from).ok_or_else(|| missing(from))?;
         state.names.insert(to.to_owned(), inode);
         // One atomic change: a crash shows the old name or the new one.
-        let position = state.pending_names.len();
-        state
-            .pending_names
-            .push(NameChange::Link(to.to_owned(), inode));
-        state
-            .pending_names
-            .insert(position + 1, NameChange::Unlink(from.to_owned()));
+        state.pending_names.extend([
+            NameChange::Link(to.to_owned(), inode),
+            NameChange::Unlink(from.to_owned()),
+        ]);
         Ok(())
     }
 

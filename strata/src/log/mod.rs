@@ -21,7 +21,7 @@ pub use reach::NAME as REACH;
 pub use replay::{Replayed, SegmentInfo, inspect, replay, replay_shards};
 
 use crate::bugs::{Bug, planted};
-use crate::disk::Disk;
+use crate::disk::{Disk, found};
 use crate::types::{Entry, HardState, Index, ShardId, Term};
 use reach::{Note, Reach};
 use record::Record;
@@ -156,7 +156,7 @@ impl DeltaLog {
         }
         write_again(disk.as_ref(), &replayed[0])?;
         let archived = replay::ends(disk.as_ref(), ARCHIVE, shards)?;
-        let closed = segment::closed(&mut replayed);
+        let closed = std::mem::take(&mut replayed[0].segments);
         let number = replayed[0].last_number + 1;
         let streams = replayed.iter().map(|replayed| Stream {
             hard_state: replayed.hard_state,
@@ -369,8 +369,8 @@ impl DeltaLog {
         self.sync()?;
         let (number, shards) = (self.current.number + 1, self.streams.len());
         let next = Segment::create(self.disk.as_ref(), number, shards)?;
-        let full = std::mem::replace(&mut self.current, next);
-        self.closed.push_back(full.close());
+        let Segment { number, ends, .. } = std::mem::replace(&mut self.current, next);
+        self.closed.push_back(Closed { number, ends });
         self.writing = ShardId::default();
         self.note_reach()?;
         self.put_preamble();
@@ -435,7 +435,7 @@ impl DeltaLog {
 /// succeed without writing anything: the kernel takes pages whose writing failed for clean (Rebello et al., "Can
 /// Applications Recover from fsync Failures?", ATC 2020). Only the last segment can end so.
 fn write_again(disk: &dyn Disk, replayed: &Replayed) -> Result<(), LogError> {
-    let Some(&(number, _)) = replayed.segments.back() else {
+    let Some(&Closed { number, .. }) = replayed.segments.back() else {
         return Ok(());
     };
     let failed = LogError::of_segment(number);
@@ -457,11 +457,8 @@ fn write_again(disk: &dyn Disk, replayed: &Replayed) -> Result<(), LogError> {
 /// before older ones may go, so that is so in new folders only.
 pub fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
     let failed = LogError::of(FOLDER);
-    let files = match disk.list(FOLDER) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
-        other => other.map_err(failed)?,
-    };
-    for file in files {
+    let files = found(disk.list(FOLDER)).map_err(failed)?;
+    for file in files.unwrap_or_default() {
         let opened = disk.open(&format!("{FOLDER}/{file}"));
         if opened.and_then(|file| file.length()).map_err(failed)? >= record::HEADER_LEN as u64 {
             return Ok(false);

@@ -7,7 +7,7 @@
 //! the log comes to rest; so it may be behind the log, and is never ahead of it. One that a crash tore says nothing.
 
 use super::LogError;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, found, read_all};
 use crate::types::Index;
 use bytes::{Buf, BufMut};
 use std::io;
@@ -31,19 +31,8 @@ pub struct Reach {
 impl Reach {
     /// Reads the note; `None`: there is none, or a crash tore it.
     pub fn read(disk: &dyn Disk) -> Result<Option<Self>, LogError> {
-        let mut bytes = [0; LEN];
-        let read = disk.open(NAME).and_then(|file| {
-            if file.length()? < LEN as u64 {
-                return Ok(false);
-            }
-            file.read_at(0, &mut bytes).map(|()| true)
-        });
-        match read {
-            Ok(true) => Ok(Self::decode(&bytes)),
-            Ok(false) => Ok(None),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(source) => Err(LogError::of(NAME)(source)),
-        }
+        let bytes = found(read_all(disk, NAME)).map_err(LogError::of(NAME))?;
+        Ok(bytes.and_then(|bytes| Self::decode(bytes.first_chunk()?)))
     }
 
     fn decode(bytes: &[u8; LEN]) -> Option<Self> {

@@ -5,7 +5,7 @@ use super::record::{Framed, HEADER_LEN, Header, Record};
 use super::segment::Closed;
 use super::{FOLDER, LogError};
 use crate::bugs::{Bug, planted};
-use crate::disk::Disk;
+use crate::disk::{Disk, read_all};
 use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Entry, EntryKind, HardState, Index, Membership, ShardId, Term};
 use std::collections::{BTreeMap, VecDeque};
@@ -25,8 +25,8 @@ pub struct Replayed {
     pub torn_bytes: u64,
     /// What shows that the end of the log is gone, though it had been durable.
     pub lost: Option<LogError>,
-    /// Number and highest entry index of each segment, oldest first.
-    pub(super) segments: VecDeque<(u64, Index)>,
+    /// Oldest first.
+    pub(super) segments: VecDeque<Closed>,
     pub(super) last_number: u64,
     /// What of the last segment is not known to have been synced: from where to where.
     pub(super) doubtful: Range<u64>,
@@ -107,7 +107,7 @@ fn files(disk: &dyn Disk, folders: &[&str]) -> Result<Vec<File>, LogError> {
     files.sort_by_key(|file| file.number);
     for pair in files.windows(2) {
         if pair[1].number != pair[0].number + 1 {
-            let missing = format!("{FOLDER}/{:020}.seg", pair[0].number + 1);
+            let missing = super::name(pair[0].number + 1);
             return Err(corrupt(&missing, 0, "the segment is missing"));
         }
     }
@@ -141,18 +141,14 @@ pub fn replay_shards(
             }
         }
         all[0].doubtful = proved.min(decoded.end())..decoded.end();
-        for replayed in &mut all {
-            replayed.segments.push_back((file.number, 0));
-        }
+        let (number, mut ends) = (file.number, vec![0; shards]);
         for (at, shard, framed) in of_shards(decoded.records) {
             let Some(replayed) = all.get_mut(shard.place()) else {
                 let what = format!("it has a shard {}, and {shards} are expected", shard.0);
                 return Err(corrupt(&file.name, at as u64, &what));
             };
-            if let Record::Entry(entry) = &framed.record
-                && let Some((_, end)) = replayed.segments.back_mut()
-            {
-                *end = entry.index.max(*end);
+            if let Record::Entry(entry) = &framed.record {
+                ends[shard.place()] = entry.index.max(ends[shard.place()]);
             }
             replayed.apply(framed).map_err(|what| {
                 let (name, at) = broken.unwrap_or((&file.name, at));
@@ -164,7 +160,8 @@ pub fn replay_shards(
             all[0].torn_bytes += (decoded.len - at) as u64;
             broken = Some((&file.name, at));
         }
-        all[0].last_number = file.number;
+        all[0].last_number = number;
+        all[0].segments.push_back(Closed { number, ends });
     }
     if let Some(reach) = reach.filter(|reach| reach.segment > all[0].last_number) {
         all[0].lost = Some(lost(&super::name(reach.segment), None, reach));
@@ -243,10 +240,7 @@ pub fn inspect(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogErr
 }
 
 fn decode(disk: &dyn Disk, file: &File) -> Result<Decoded, LogError> {
-    let failed = LogError::of(&file.name);
-    let opened = disk.open(&file.name).map_err(failed)?;
-    let mut bytes = vec![0; opened.length().map_err(failed)? as usize];
-    opened.read_at(0, &mut bytes).map_err(failed)?;
+    let bytes = read_all(disk, &file.name).map_err(LogError::of(&file.name))?;
     let mut decoded = Decoded {
         records: Vec::new(),
         torn_at: None,

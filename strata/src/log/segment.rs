@@ -1,7 +1,6 @@
 //! The files of the log: the one that is written to, and what is known of those that are not any more.
 
 use super::record::Header;
-use super::replay::Replayed;
 use super::{FOLDER, LogError, name};
 use crate::disk::{Disk, DiskFile};
 use crate::types::Index;
@@ -51,13 +50,6 @@ impl Segment {
             since_ms: None,
         })
     }
-
-    pub fn close(self) -> Closed {
-        Closed {
-            number: self.number,
-            ends: self.ends,
-        }
-    }
 }
 
 impl Closed {
@@ -68,23 +60,6 @@ impl Closed {
             *end == 0 || *end < first
         })
     }
-}
-
-/// Takes the segments that were read back out of what they held.
-pub fn closed(replayed: &mut [Replayed]) -> VecDeque<Closed> {
-    let numbers = replayed[0].segments.iter().map(|(number, _)| *number);
-    let mut closed: VecDeque<Closed> = numbers
-        .map(|number| Closed {
-            number,
-            ends: Vec::with_capacity(replayed.len()),
-        })
-        .collect();
-    for shard in replayed {
-        for (segment, (_, end)) in closed.iter_mut().zip(std::mem::take(&mut shard.segments)) {
-            segment.ends.push(end);
-        }
-    }
-    closed
 }
 
 /// Takes segments from the front as long as this holds for them.

@@ -46,14 +46,9 @@ pub struct CommandError(pub(super) &'static str);
 impl Command {
     /// The session that another shard opened, if this tells of it: it is registered under its own number.
     pub(super) fn introduces(&self) -> Option<u64> {
-        match (&self.op, &self.session) {
-            (
-                KvOp::Register,
-                Some(Session {
-                    client: ClientId::Registered(number),
-                    sequence: 0,
-                }),
-            ) => Some(*number),
+        let Session { client, sequence } = self.session?;
+        match (&self.op, client, sequence) {
+            (KvOp::Register, ClientId::Registered(number), 0) => Some(number),
             _ => None,
         }
     }
@@ -279,15 +274,10 @@ fn read_op(input: &mut Input<'_>) -> Result<KvOp, CommandError> {
             key: input.text()?,
             amount: input.u64()?.cast_signed(),
         },
-        6 => {
-            let conditions = (0..input.count()?)
-                .map(|_| read_condition(input))
-                .collect::<Result<_, _>>()?;
-            let steps = (0..input.count()?)
-                .map(|_| read_step(input))
-                .collect::<Result<_, _>>()?;
-            KvOp::Txn(Transaction { conditions, steps })
-        }
+        6 => KvOp::Txn(Transaction {
+            conditions: input.list(read_condition)?,
+            steps: input.list(read_step)?,
+        }),
         7 => KvOp::Register,
         8 => KvOp::Transfer {
             from: input.text()?,
@@ -297,28 +287,19 @@ fn read_op(input: &mut Input<'_>) -> Result<KvOp, CommandError> {
         },
         // 9 and 10 are of logs from before there were global snapshots.
         kind @ (9 | 11) => KvOp::Channel(ChannelOp::Take {
-            snapshot: read_snapshot(input, kind == 11)?,
+            snapshot: if kind == 11 { input.u64()? } else { 0 },
             from: read_shard(input)?,
             first: input.u64()?,
-            messages: (0..input.count()?)
-                .map(|_| read_message(input))
-                .collect::<Result<_, _>>()?,
+            messages: input.list(read_message)?,
         }),
         kind @ (10 | 12) => KvOp::Channel(ChannelOp::Taken {
-            snapshot: read_snapshot(input, kind == 12)?,
+            snapshot: if kind == 12 { input.u64()? } else { 0 },
             by: read_shard(input)?,
             up_to: input.u64()?,
         }),
         13 => KvOp::Channel(ChannelOp::Snapshot(input.u64()?)),
         _ => return Err(CommandError("unknown operation")),
     })
-}
-
-fn read_snapshot(input: &mut Input<'_>, is_there: bool) -> Result<u64, CommandError> {
-    match is_there {
-        true => input.u64(),
-        false => Ok(0),
-    }
 }
 
 fn read_shard(input: &mut Input<'_>) -> Result<ShardId, CommandError> {
@@ -395,6 +376,13 @@ impl<'a> Input<'a> {
     /// How many things follow.
     pub fn count(&mut self) -> Result<u32, CommandError> {
         self.0.try_get_u32_le().map_err(|_| CUT)
+    }
+
+    pub fn list<T>(
+        &mut self,
+        read: fn(&mut Self) -> Result<T, CommandError>,
+    ) -> Result<Vec<T>, CommandError> {
+        (0..self.count()?).map(|_| read(self)).collect()
     }
 
     pub fn text(&mut self) -> Result<String, CommandError> {

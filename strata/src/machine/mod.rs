@@ -186,13 +186,12 @@ impl Machine {
     /// Applies a committed change of the members.
     pub fn apply_members(&mut self, index: Index, members: &Membership) {
         self.applied = index;
-        self.pages
-            .put(index, stored::MEMBERS, &stored::members(members));
+        self.pages.put(index, stored::MEMBERS, &members.encode());
     }
 
     /// The members as the state knows them; `None` before the first change.
     pub fn members(&self) -> Option<Membership> {
-        stored::members_from(self.pages.get(stored::MEMBERS)?).ok()
+        postcard::from_bytes(self.pages.get(stored::MEMBERS)?).ok()
     }
 
     /// Applies a committed command.
@@ -230,15 +229,9 @@ impl Machine {
     /// What a command gave that this state holds already: [`Applied::Duplicate`] where only its session could tell and
     /// does not. `None`: it is still to be applied.
     pub fn recall(&self, command: &Command) -> Option<Applied> {
-        let past = command
-            .origin
-            .as_ref()
-            .is_some_and(|origin| self.origins.is_past(origin));
-        past.then(|| {
-            let session = command.session.as_ref();
-            session
-                .and_then(|session| self.answered(session))
-                .unwrap_or(Applied::Duplicate)
+        self.origins.is_past(&command.origin?).then(|| {
+            let answer = command.session.and_then(|session| self.answered(&session));
+            answer.unwrap_or(Applied::Duplicate)
         })
     }
 
@@ -289,11 +282,8 @@ impl Machine {
         }
         let foreseen = self.foresee(index, op);
         match (&foreseen, op) {
-            (Applied::Done { .. }, KvOp::Put { key, value }) => {
+            (Applied::Done { .. }, KvOp::Put { key, value } | KvOp::Cas { key, to: value, .. }) => {
                 self.set(index, key, value.as_bytes());
-            }
-            (Applied::Done { .. }, KvOp::Cas { key, to, .. }) => {
-                self.set(index, key, to.as_bytes());
             }
             (Applied::Done { .. }, KvOp::Delete { key }) => self.remove(index, key),
             (Applied::Done { .. }, KvOp::Append { key, value }) => {
@@ -304,7 +294,8 @@ impl Machine {
                 whole.extend_from_slice(value.as_bytes());
                 self.set(index, key, &whole);
             }
-            (Applied::Done { .. }, KvOp::Register) => self.register(index),
+            // The session has the number of this entry.
+            (Applied::Done { .. }, KvOp::Register) => self.introduce(index, index),
             (Applied::Done { .. }, KvOp::Channel(op)) => self.apply_channel(index, op),
             (
                 Applied::Sum { sum, .. },

@@ -42,16 +42,14 @@ impl Default for Hashes {
 }
 
 impl BuildHasher for Hashes {
-    type Hasher = Quick;
+    type Hasher = Self;
 
-    fn build_hasher(&self) -> Quick {
-        Quick(self.0)
+    fn build_hasher(&self) -> Self {
+        Self(self.0)
     }
 }
 
-struct Quick(u64);
-
-impl Hasher for Quick {
+impl Hasher for Hashes {
     fn write(&mut self, bytes: &[u8]) {
         self.0 = xxhash_rust::xxh3::xxh3_64_with_seed(bytes, self.0);
     }
@@ -92,49 +90,37 @@ impl Machine {
         let mut waiting = Waiting::default();
         for entries in entries.chunks(AHEAD) {
             let read = read_ahead(entries, threads)?;
-            self.replay_read(entries, read, &mut waiting, &mut told, threads)?;
+            for (entry, read) in entries.iter().zip(read) {
+                let index = entry.index;
+
+                if entry.kind != EntryKind::Command {
+                    let outcome = self.apply_entry(index, entry.kind, &entry.data)?;
+                    told.members |= matches!(outcome, EntryOutcome::Members);
+                    continue;
+                }
+                if let Some(Plain { origin, key, value }) = read {
+                    self.applied = index;
+                    self.prepare_to_settle();
+                    if origin.is_none_or(|origin| self.origins.admit(&origin)) {
+                        waiting.insert(key, (index, value));
+                    }
+                    if waiting.len() >= MOST_WAITING {
+                        self.make_all(&mut waiting, threads);
+                    }
+                } else {
+                    let command = Command::decode(&entry.data)
+                        .map_err(|error| ReplayError::of(index, error))?;
+                    self.make_before(index, &command.op, &mut waiting, threads);
+                    self.apply(index, &command);
+                    if let KvOp::Channel(op) = command.op {
+                        told.channels.push(op);
+                    }
+                }
+            }
         }
         self.make_all(&mut waiting, threads);
         self.pages.hurry();
         Ok(told)
-    }
-
-    fn replay_read<'a>(
-        &mut self,
-        entries: &'a [Entry],
-        read: Vec<Option<Plain<'a>>>,
-        waiting: &mut Waiting<'a>,
-        told: &mut Told,
-        threads: usize,
-    ) -> Result<(), ReplayError> {
-        for (entry, read) in entries.iter().zip(read) {
-            let index = entry.index;
-
-            if entry.kind != EntryKind::Command {
-                let outcome = self.apply_entry(index, entry.kind, &entry.data)?;
-                told.members |= matches!(outcome, EntryOutcome::Members);
-                continue;
-            }
-            if let Some(Plain { origin, key, value }) = read {
-                self.applied = index;
-                self.prepare_to_settle();
-                if origin.is_none_or(|origin| self.origins.admit(&origin)) {
-                    waiting.insert(key, (index, value));
-                }
-                if waiting.len() >= MOST_WAITING {
-                    self.make_all(waiting, threads);
-                }
-            } else {
-                let command =
-                    Command::decode(&entry.data).map_err(|error| ReplayError::of(index, error))?;
-                self.make_before(index, &command.op, waiting, threads);
-                self.apply(index, &command);
-                if let KvOp::Channel(op) = command.op {
-                    told.channels.push(op);
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Makes what waits for the keys that an operation touches.

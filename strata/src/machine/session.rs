@@ -71,11 +71,6 @@ impl Machine {
         }
     }
 
-    /// Opens a session that has the number of this entry.
-    pub(super) fn register(&mut self, index: Index) {
-        self.introduce(index, index);
-    }
-
     /// Opens a session under a number that nobody else has.
     pub(super) fn introduce(&mut self, index: Index, number: u64) {
         let session = Session {

@@ -22,7 +22,7 @@ use super::{Applied, Capture, CommandError, Machine, Refusal, Totals};
 use crate::api::ClientId;
 use crate::bugs::{Bug, planted};
 use crate::pages::Pages;
-use crate::types::{Index, Membership, ServerId, ShardId};
+use crate::types::{Index, ServerId, ShardId};
 use bytes::BufMut;
 use std::ops::ControlFlow;
 
@@ -175,14 +175,6 @@ fn message_place(key: &[u8]) -> Option<(ShardId, u64)> {
     (key[0] == MESSAGE).then_some((ShardId(shard), number))
 }
 
-pub fn members(members: &Membership) -> Vec<u8> {
-    postcard::to_stdvec(members).expect("a membership is plain data")
-}
-
-pub fn members_from(bytes: &[u8]) -> Result<Membership, CommandError> {
-    postcard::from_bytes(bytes).map_err(|_| CommandError("no membership"))
-}
-
 pub fn remembered(remembered: &Remembered) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_u64_le(remembered.sequence);
@@ -241,9 +233,7 @@ pub fn remembered_from(bytes: &[u8]) -> Result<Remembered, CommandError> {
         },
         4 => Applied::Steps {
             index: input.u64()?,
-            given: (0..input.count()?)
-                .map(|_| input.option())
-                .collect::<Result<_, _>>()?,
+            given: input.list(Input::option)?,
         },
         5 => Applied::Unmet {
             condition: input.u64()? as u32,
@@ -403,6 +393,7 @@ mod tests {
     use super::super::{Command, Origin};
     use super::*;
     use crate::api::{KvOp, Session};
+    use crate::types::Membership;
 
     #[test]
     fn a_state_survives_the_way_through_pages_with_sessions_origins_and_members() {

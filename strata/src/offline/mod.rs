@@ -14,7 +14,7 @@ pub use verify::{Finding, verify};
 use crate::checkpoint::file::Reader;
 use crate::checkpoint::{CheckpointError, FileRef, Manifest, leftover};
 use crate::disk::{Disk, RealDisk};
-use crate::log::{self, LogError, SegmentInfo};
+use crate::log::{self, LogError, Replayed, SegmentInfo};
 use crate::shards::Layout;
 use crate::shards::folder::{self, FolderError};
 use crate::store::StoreError;
@@ -133,6 +133,19 @@ fn segments(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError>
     }
 }
 
+/// All of the log, with its archived segments.
+fn whole_log(disk: &dyn Disk, shards: usize, threads: usize) -> Result<Vec<Replayed>, LogError> {
+    let mut folders = vec![log::ARCHIVE, log::FOLDER];
+    folders.retain(|folder| disk.list(folder).is_ok());
+    log::replay_shards(disk, &folders, shards, threads)
+}
+
+/// With commas, or `none`.
+fn listed(items: impl Iterator<Item = String>) -> String {
+    let all = items.reduce(|all, next| all + ", " + &next);
+    all.unwrap_or_else(|| "none".into())
+}
+
 impl Contents {
     /// Indices that a state can be restored to exactly, besides those that the log reaches.
     pub fn points(&self) -> Vec<Index> {
@@ -180,18 +193,13 @@ impl Contents {
 
     fn describe_checkpoints(&self, text: &mut String) {
         let manifest = &self.manifest;
-        let chain: Vec<String> = manifest.chain().iter().map(FileRef::describe).collect();
         let _ = writeln!(
             text,
             "boot {}, lineage {}, {} images installed\nchain: {}\n",
             manifest.boot,
             manifest.lineage,
             manifest.installed_total,
-            if chain.is_empty() {
-                "none".to_owned()
-            } else {
-                chain.join(", ")
-            }
+            listed(manifest.chain().iter().map(FileRef::describe))
         );
         let _ = writeln!(
             text,
@@ -214,16 +222,9 @@ impl Contents {
 
 /// `1..=50`, or by shard `0: 1..=50, 2: 3..=9`.
 fn entries(segment: &SegmentInfo, by_shard: bool) -> String {
-    let entries = segment
-        .of_shards
-        .iter()
-        .map(|(shard, (low, high))| match by_shard {
-            true => format!("{}: {low}..={high}", shard.0),
-            false => format!("{low}..={high}"),
-        });
-    let entries: Vec<String> = entries.collect();
-    match entries.is_empty() {
-        true => "none".to_owned(),
-        false => entries.join(", "),
-    }
+    let shards = segment.of_shards.iter();
+    listed(shards.map(|(shard, (low, high))| match by_shard {
+        true => format!("{}: {low}..={high}", shard.0),
+        false => format!("{low}..={high}"),
+    }))
 }

@@ -5,9 +5,9 @@
 //! that went on can't mix. It belongs to no server and to no cluster yet: to restore a cluster, every server is given a
 //! copy of it (or the first one, and the others join empty).
 
-use super::{OfflineError, manifest};
-use crate::checkpoint::chain::{Mode, Plan};
-use crate::checkpoint::{Captured, Checkpoints, Keep, Manifest, Policy, leftover, restore as load};
+use super::{OfflineError, listed, manifest, whole_log};
+use crate::checkpoint::chain::Plan;
+use crate::checkpoint::{Captured, Checkpoints, Manifest, Policy, leftover, restore as load};
 use crate::disk::{Disk, RealDisk};
 use crate::log::{self, DeltaLog, Replayed};
 use crate::machine::Machine;
@@ -135,11 +135,7 @@ fn rebuild_all(
     }
     // What is no folder of a server has no log that could be read either.
     manifest(from)?;
-    let folders: Vec<&str> = [log::ARCHIVE, log::FOLDER]
-        .into_iter()
-        .filter(|folder| from.list(folder).is_ok())
-        .collect();
-    let mut replayed = log::replay_shards(from, &folders, layout.shards(), threads)?;
+    let mut replayed = whole_log(from, layout.shards(), threads)?;
     let lost = match replayed[0].lost.take() {
         Some(lost) => Some(lost.to_string()),
         None if log::is_gone(from)? => Some(format!("{}: no segment is left", log::FOLDER)),
@@ -169,20 +165,7 @@ fn rebuild(
     let manifest = manifest(from)?;
     let commit = replayed.hard_state.commit;
     let end = wanted_index(&manifest, replayed, lost, point)?;
-    if end == 0 {
-        return Ok(Rebuilt {
-            machine: Machine::new(),
-            meta: SnapshotMeta::default(),
-            lineage: next_lineage(manifest.lineage, 0, 0),
-            checkpoint: 0,
-        });
-    }
-    let newest = manifest
-        .files
-        .iter()
-        .rev()
-        .find(|file| file.meta.index <= end);
-    let chain = newest.map_or_else(Vec::new, |file| manifest.chain_to(file.meta.index));
+    let newest = manifest.files.iter().rfind(|file| file.meta.index <= end);
     let checkpoint = newest.map(|file| file.meta.clone()).unwrap_or_default();
     if end > commit.max(checkpoint.index) {
         return Err(OfflineError::NotPossible(format!(
@@ -190,6 +173,7 @@ fn rebuild(
             commit.max(checkpoint.index)
         )));
     }
+    let chain = manifest.chain_to(checkpoint.index);
     let loaded = load::load(from, manifest.lineage, &chain, threads)?;
     let mut machine = loaded.machine;
     let mut members = checkpoint.members;
@@ -234,16 +218,8 @@ fn rebuild(
 }
 
 fn points(manifest: &Manifest) -> String {
-    let points: Vec<String> = manifest
-        .files
-        .iter()
-        .map(|file| file.meta.index.to_string())
-        .collect();
-    if points.is_empty() {
-        "none".into()
-    } else {
-        points.join(", ")
-    }
+    let files = manifest.files.iter();
+    listed(files.map(|file| file.meta.index.to_string()))
 }
 
 fn wanted_index(
@@ -341,10 +317,7 @@ fn write_all(
     layout: &Layout,
     rebuilt: Vec<Rebuilt>,
 ) -> Result<Restored, OfflineError> {
-    let mut rebuilt = rebuilt.into_iter();
-    let log = |shard, log: &mut DeltaLog| {
-        let none = || OfflineError::NotPossible("a shard has no state".into());
-        let rebuilt = rebuilt.next().ok_or_else(none)?;
+    let log = |shard, rebuilt: Rebuilt, log: &mut DeltaLog| {
         let SnapshotMeta { index, term, .. } = rebuilt.meta;
         if index > 0 {
             let state = HardState {
@@ -356,7 +329,7 @@ fn write_all(
         }
         Ok(rebuilt)
     };
-    let mut made = store::make(&into, layout, log, write)?;
+    let mut made = store::make(&into, layout, rebuilt, log, write)?;
     let other_shards = made.split_off(1);
     Ok(Restored {
         other_shards,
@@ -371,11 +344,7 @@ fn write(into: Arc<dyn Disk>, rebuilt: Rebuilt) -> Result<Restored, OfflineError
         lineage,
         checkpoint,
     } = rebuilt;
-    let policy = Policy {
-        mode: Mode::Full,
-        keep: Keep::default(),
-    };
-    let mut checkpoints = Checkpoints::begin(into, lineage, policy)?;
+    let mut checkpoints = Checkpoints::begin(into, lineage, Policy::default())?;
     checkpoints.prove(true);
     let captured = Captured::state(machine.capture());
     let root = captured.root;

@@ -1,6 +1,6 @@
 //! Reads every byte of a data folder and says what is wrong with it.
 
-use super::{OfflineError, manifest, segments};
+use super::{OfflineError, manifest, segments, whole_log};
 use crate::checkpoint::file::Reader;
 use crate::checkpoint::{CheckpointError, Manifest, corrupt, restore};
 use crate::disk::Disk;
@@ -25,10 +25,7 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
     let mut findings = Vec::new();
     let layout = match folder::read(disk) {
         Ok(layout) => layout,
-        Err(error) => {
-            findings.push(broken(folder::NAME, error.to_string()));
-            return Ok(findings);
-        }
+        Err(error) => return Ok(vec![broken(folder::NAME, error.to_string())]),
     };
     let owner = owner::read(disk);
     let mut used = matches!(owner, Ok(Some(_)) | Err(_));
@@ -133,11 +130,7 @@ fn log(
             Err(error) => findings.push(broken(folder, error.to_string())),
         }
     }
-    let folders: Vec<&str> = [log::ARCHIVE, log::FOLDER]
-        .into_iter()
-        .filter(|folder| disk.list(folder).is_ok())
-        .collect();
-    let replayed = match log::replay_shards(disk, &folders, tips.len(), threads) {
+    let replayed = match whole_log(disk, tips.len(), threads) {
         Ok(_) if used && log::is_gone(disk)? => Err(StoreError::NoLog.to_string()),
         Ok(mut replayed) => match replayed[0].lost.take() {
             Some(lost) => Err(lost.to_string()),
@@ -145,13 +138,10 @@ fn log(
         },
         Err(error) => Err(error.to_string()),
     };
-    let replayed = match replayed {
-        Ok(replayed) => replayed,
-        Err(why) => {
-            findings.push(broken("log", why));
-            return Ok(());
-        }
-    };
+    let replayed = replayed.unwrap_or_else(|why| {
+        findings.push(broken("log", why));
+        Vec::new()
+    });
     for (shard, (replayed, tip)) in replayed.iter().zip(tips).enumerate() {
         findings.push(Finding {
             what: match tips.len() {

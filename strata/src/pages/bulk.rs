@@ -237,15 +237,11 @@ fn merge_children(
         };
         let (own, later) = rest.split_at(end);
         rest = later;
-        let newest = own.iter().map(|change| change.lsn).max();
-        let following = match newest {
-            Some(_) => {
-                let Child { low, node, .. } = &mut child;
-                merge(node, low, own, captured, threads, made)
-            }
-            None => Vec::new(),
-        };
-        child.lsn = child.lsn.max(newest.unwrap_or(0));
+        let mut following = Vec::new();
+        if let Some(newest) = own.iter().map(|change| change.lsn).max() {
+            following = merge(&mut child.node, &child.low, own, captured, threads, made);
+            child.lsn = child.lsn.max(newest);
+        }
         merged.push(child);
         merged.extend(following);
     }

@@ -121,19 +121,20 @@ impl Leaf {
 
     /// Sum of the hashes of all entries: the same for the same content, however it is cut into pages.
     pub fn sum(&self) -> u128 {
-        self.sum.unwrap_or_else(|| {
-            let mut rest = self.bytes();
-            let mut sum = 0u128;
-            while let Some(len) = entry_len(rest) {
-                sum = sum.wrapping_add(hash(&rest[..len]));
-                rest = &rest[len..];
-            }
-            sum
-        })
+        self.sum
+            .unwrap_or_else(|| self.packed().map(hash).fold(0, u128::wrapping_add))
     }
 
-    pub fn iter(&self) -> Entries<'_> {
-        Entries(self.bytes())
+    /// Each entry as it stands in the buffer.
+    fn packed(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = self.bytes();
+        std::iter::from_fn(move || rest.split_off(..entry_len(rest)?))
+    }
+
+    /// Keys and values in order.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.packed()
+            .map(|entry| entry[HEAD..].split_at(key_of(entry).len()))
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
@@ -307,14 +308,12 @@ impl Leaf {
     pub fn clip(&self, low: &[u8], high: Option<&[u8]>) -> Leaf {
         let mut bytes = Vec::new();
         let mut entries = 0;
-        let mut rest = self.bytes();
-        while let Some(len) = entry_len(rest) {
-            let key = key_of(rest);
+        for entry in self.packed() {
+            let key = key_of(entry);
             if key >= low && high.is_none_or(|high| key < high) {
-                bytes.extend_from_slice(&rest[..len]);
+                bytes.extend_from_slice(entry);
                 entries += 1;
             }
-            rest = &rest[len..];
         }
         Leaf::of(self.lsn, entries, bytes)
     }
@@ -389,19 +388,4 @@ fn entry_len(bytes: &[u8]) -> Option<usize> {
 fn key_of(entry: &[u8]) -> &[u8] {
     let len = u16::from_le_bytes([entry[0], entry[1]]) as usize;
     &entry[HEAD..HEAD + len]
-}
-
-/// Keys and values in order.
-pub struct Entries<'a>(&'a [u8]);
-
-impl<'a> Iterator for Entries<'a> {
-    type Item = (&'a [u8], &'a [u8]);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let len = entry_len(self.0)?;
-        let (entry, rest) = self.0.split_at(len);
-        self.0 = rest;
-        let key = key_of(entry);
-        Some((key, &entry[HEAD + key.len()..]))
-    }
 }

@@ -255,7 +255,7 @@ impl Pages {
         from: &[u8],
         mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<B>,
     ) -> Option<B> {
-        let flow = self.walk(
+        self.walk(
             from,
             true,
             |_, _| true,
@@ -267,25 +267,22 @@ impl Pages {
                 }
                 ControlFlow::Continue(())
             },
-        );
-        flow.break_value()
+        )
     }
 
     /// The pages changed after `base`, in order; with `all`, the others too.
     pub fn changed_since(&self, base: Lsn, all: bool) -> Vec<Page> {
         let mut pages = Vec::new();
-        let _: ControlFlow<()> = self.walk(
+        self.walk::<()>(
             &[],
             false,
             |_, lsn| all || lsn > base,
-            |range, node, leaf| {
-                if all || leaf.lsn > base {
-                    pages.push(Page {
-                        low: range.low.clone(),
-                        high: range.high.cloned(),
-                        node: node.clone(),
-                    });
-                }
+            |range, node, _| {
+                pages.push(Page {
+                    low: range.low.clone(),
+                    high: range.high.cloned(),
+                    node: node.clone(),
+                });
                 ControlFlow::Continue(())
             },
         );
@@ -300,19 +297,12 @@ impl Pages {
         wanted: impl Fn(&[u8], Option<&[u8]>, Lsn) -> bool,
         mut visit: impl FnMut(&Key, Option<&Key>, &Leaf) -> ControlFlow<B>,
     ) -> Option<B> {
-        let flow = self.walk(
+        self.walk(
             from,
             false,
             |range, lsn| wanted(range.low, range.high.map(|high| &**high), lsn),
-            |range, _, leaf| {
-                if wanted(range.low, range.high.map(|high| &**high), leaf.lsn) {
-                    visit(range.low, range.high, leaf)
-                } else {
-                    ControlFlow::Continue(())
-                }
-            },
-        );
-        flow.break_value()
+            |range, _, leaf| visit(range.low, range.high, leaf),
+        )
     }
 
     fn walk<B>(
@@ -321,12 +311,12 @@ impl Pages {
         keep: bool,
         wanted: impl Fn(Range<'_>, Lsn) -> bool,
         mut visit: impl FnMut(Range<'_>, &Arc<Node>, &Leaf) -> ControlFlow<B>,
-    ) -> ControlFlow<B> {
+    ) -> Option<B> {
         let first: Key = Arc::from([]);
         let whole = Range {
             low: &first,
             high: None,
         };
-        tree::walk(&self.root, whole, from, keep, &wanted, &mut visit)
+        tree::walk(&self.root, whole, from, keep, &wanted, &mut visit).break_value()
     }
 }

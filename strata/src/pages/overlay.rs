@@ -99,9 +99,8 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
     let mut over = over.into_iter().peekable();
     // The last page of `over` that was taken may reach into the next page of `under`.
     let mut covered: Option<Option<Key>> = None;
-    for page in under {
+    'under: for page in under {
         let mut low = page.low.clone();
-        let mut done = false;
         let mut clipped = false;
         match &covered {
             Some(None) => continue,
@@ -126,23 +125,17 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
             clipped = true;
             let next = over.next().expect("peeked");
             let end = next.high.clone();
-            let reaches = match (&end, &page.high) {
-                (None, _) => true,
-                (Some(end), Some(high)) => **end >= **high,
-                (Some(_), None) => false,
-            };
+            let reaches = end
+                .as_ref()
+                .is_none_or(|end| ends_by(page.high.as_ref(), end));
             covered = Some(end.clone());
             if let Some(end) = end.filter(|end| **end > *low) {
                 low = end;
             }
             out.push(next);
             if reaches {
-                done = true;
-                break;
+                continue 'under;
             }
-        }
-        if done {
-            continue;
         }
         if clipped {
             let part = page.leaf().clip(&low, page.high.as_deref());
@@ -157,12 +150,9 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
 
 /// Whether all of `[low, high)` is hidden by `pages`.
 pub fn covers(pages: &[Page], low: &[u8], high: Option<&[u8]>) -> bool {
-    let mut at = pages.partition_point(|page| ends_by(page.high.as_ref(), low));
+    let first = pages.partition_point(|page| ends_by(page.high.as_ref(), low));
     let mut reached = low;
-    loop {
-        let Some(page) = pages.get(at) else {
-            return false;
-        };
+    for page in &pages[first..] {
         if *page.low > *reached {
             return false;
         }
@@ -171,29 +161,25 @@ pub fn covers(pages: &[Page], low: &[u8], high: Option<&[u8]>) -> bool {
             (Some(end), Some(high)) if **end >= *high => return true,
             (Some(end), _) => reached = end,
         }
-        at += 1;
     }
+    false
 }
 
 impl Pages {
     /// A tree of these pages, which must follow each other without gap or overlap from the first key to the last.
     pub fn build(pages: Vec<Page>) -> Result<Self, PageError> {
+        let gap = |at| PageError::Gap {
+            at: String::from_utf8_lossy(at).into_owned(),
+        };
         let mut reached: Option<&[u8]> = Some(&[]);
         for page in &pages {
-            match reached {
-                Some(end) if end == &*page.low => {}
-                _ => {
-                    return Err(PageError::Gap {
-                        at: String::from_utf8_lossy(&page.low).into_owned(),
-                    });
-                }
+            if reached != Some(&page.low) {
+                return Err(gap(&page.low));
             }
             reached = page.high.as_deref();
         }
-        if pages.is_empty() || reached.is_some() {
-            return Err(PageError::Gap {
-                at: String::from_utf8_lossy(reached.unwrap_or_default()).into_owned(),
-            });
+        if let Some(end) = reached {
+            return Err(gap(end));
         }
         let mut counters = Counters::default();
         for page in &pages {

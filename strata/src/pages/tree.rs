@@ -346,7 +346,8 @@ pub fn walk<B>(
     visit: &mut impl FnMut(Range<'_>, &Arc<Node>, &Leaf) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     match &**node {
-        Node::Leaf(leaf) => visit(range, node, leaf),
+        Node::Leaf(leaf) if wanted(range, leaf.lsn) => visit(range, node, leaf),
+        Node::Leaf(_) => ControlFlow::Continue(()),
         Node::Unloaded(unloaded) if keep => walk(unloaded.node(), range, from, keep, wanted, visit),
         Node::Unloaded(unloaded) => walk(&unloaded.read(), range, from, keep, wanted, visit),
         Node::Inner(inner) => {

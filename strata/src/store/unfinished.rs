@@ -3,7 +3,7 @@
 
 use super::owner;
 use crate::checkpoint::{self, CheckpointError, io_error};
-use crate::disk::Disk;
+use crate::disk::{Disk, found};
 use crate::log;
 use crate::shards::folder;
 use std::io;
@@ -41,9 +41,8 @@ fn clear(disk: &dyn Disk) -> io::Result<()> {
 }
 
 fn remove(disk: &dyn Disk, folder: &str, goes: impl Fn(&str) -> bool) -> io::Result<()> {
-    let files = match disk.list(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        files => files?,
+    let Some(files) = found(disk.list(folder))? else {
+        return Ok(());
     };
     for file in files.iter().filter(|file| goes(file)) {
         disk.remove(format!("{folder}/{file}").trim_start_matches('/'))?;
