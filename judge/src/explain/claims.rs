@@ -12,10 +12,7 @@ const LOST_MAX: usize = 8;
 /// is not known here, or they do not.
 pub fn shown(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     match checker {
-        "set-full" => lost(core, all, Lost::ForGood)
-            .or_else(|| twice_in_a_read(core))
-            .or_else(|| added_by_nobody(core, all)),
-        "ledger" => lost(core, all, Lost::ForGood)
+        "set-full" | "ledger" => lost(core, all, Lost::ForGood)
             .or_else(|| twice_in_a_read(core))
             .or_else(|| added_by_nobody(core, all)),
         "bank" => totals(core),
@@ -104,7 +101,7 @@ fn out_of_order(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String>
         let mut latest: Option<(&Operation<'_>, i64)> = None;
         items.iter().find_map(|item| {
             let append = *appends.get(&(key, *item))?;
-            if let Some((_, later)) = latest.filter(|(latest, _)| precedes(append, latest)) {
+            if let Some((_, later)) = latest.filter(|(latest, _)| append.precedes(latest)) {
                 return Some(format!(
                     "the append of {item} had ended before that of {later} began, and a read shows {later} first"
                 ));
@@ -131,14 +128,6 @@ fn more_often_than_added(core: &[Operation<'_>], all: &[Operation<'_>]) -> Optio
             })
         })
     })
-}
-
-/// Whether one had ended, known to its client, when the other began.
-fn precedes(first: &Operation<'_>, second: &Operation<'_>) -> bool {
-    first.is_ok()
-        && first
-            .completed_at
-            .is_some_and(|end| end < second.invoked_at)
 }
 
 /// The element that an operation adds.
@@ -183,7 +172,7 @@ fn lost(core: &[Operation<'_>], all: &[Operation<'_>], lost: Lost) -> Option<Str
     let lacking = core.iter().filter_map(|add| {
         let (key, value) = added(add)?;
         let lacks = |(list, of, items): &&(&Operation<'_>, &Key, HashSet<i64>)| {
-            *of == key && precedes(add, list) && !items.contains(&value)
+            *of == key && add.precedes(list) && !items.contains(&value)
         };
         Some((key, value, lists.iter().find(lacks)?.0))
     });
@@ -312,7 +301,7 @@ fn went_back(core: &[Operation<'_>]) -> Option<String> {
                 (Value::Int(_), Value::Nil) => true,
                 _ => false,
             };
-            (of == key && less && precedes(first, second))
+            (of == key && less && first.precedes(second))
                 .then(|| format!("{before} had been read before the read of {after} began"))
         })
     })
@@ -345,7 +334,7 @@ pub(crate) fn bounds(reader: &Operation<'_>, all: &[Operation<'_>]) -> (i128, i1
         if Some(key) != reader.op().key() {
             continue;
         }
-        if precedes(operation, reader) {
+        if operation.precedes(reader) {
             least += amount;
             most += amount;
         } else if Some(operation.invoked_at) < reader.completed_at {

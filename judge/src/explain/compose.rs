@@ -6,7 +6,7 @@ use super::shrink::{Hints, shrink_under};
 use super::verify::{Limits, ORDERS_MAX, Refutation};
 use super::{claims, cycles, faults};
 use crate::findings::completions;
-use crate::history::{Header, Operation, jsonl};
+use crate::history::{Operation, jsonl};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Validity};
 use serde_json::Value as Json;
@@ -128,7 +128,7 @@ pub fn explain_within(
         anomalies,
         faults,
         witness,
-        history: file(&part),
+        history: file(&part).unwrap_or_default(),
     })
 }
 
@@ -371,30 +371,18 @@ fn anomalies(
 }
 
 /// The part as a history file, if it is short.
-fn file(part: &History) -> String {
+fn file(part: &History) -> Option<String> {
     if part.events.len() > FILE_MAX / EVENT_MIN {
-        return String::new();
+        return None;
     }
-    let header = part.header.clone().unwrap_or_else(|| Header {
-        version: jsonl::VERSION,
-        workload: String::new(),
-        model: String::new(),
-    });
-    let Ok(mut writer) = jsonl::Writer::new(Vec::new(), &header) else {
-        return String::new();
-    };
-    if part
-        .events
-        .iter()
-        .any(|event| writer.append(event).is_err())
-    {
-        return String::new();
-    }
-    let text = String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default();
-    match (&part.header, text.split_once('\n')) {
-        _ if text.len() > FILE_MAX => String::new(),
+    let mut writer = match &part.header {
+        Some(header) => jsonl::Writer::new(Vec::new(), header).ok()?,
         // Whoever left the header out names the model when the file is judged.
-        (None, Some((_, events))) => events.to_owned(),
-        _ => text,
+        None => jsonl::Writer::without_header(Vec::new()),
+    };
+    for event in &part.events {
+        writer.append(event).ok()?;
     }
+    let text = String::from_utf8(writer.into_inner().ok()?).ok()?;
+    (text.len() <= FILE_MAX).then_some(text)
 }

@@ -164,9 +164,10 @@ fn missed(read: &Operation<'_>, operations: &[Operation<'_>], window: &[usize]) 
     let (Op::List { key }, Some(Ret::List(items))) = (read.op(), read.ret()) else {
         return Vec::new();
     };
-    let before = window.iter().map(|at| &operations[*at]).filter(|other| {
-        other.is_ok() && other.completed_at.is_some_and(|end| end < read.invoked_at)
-    });
+    let before = window
+        .iter()
+        .map(|at| &operations[*at])
+        .filter(|other| other.precedes(read));
     before
         .filter_map(|other| match other.op() {
             Op::Add { key: to, value } | Op::Append { key: to, value } => {

@@ -96,7 +96,7 @@ pub fn linearization_while<M: Model>(
         if operation.failure().is_some() {
             return Err(Flaw::Failed(index));
         }
-        if let Some(latest) = latest.filter(|latest| precedes(operation, latest)) {
+        if let Some(latest) = latest.filter(|latest| operation.precedes(latest)) {
             return Err(Flaw::AgainstTime {
                 first: latest.invocation.index,
                 second: index,
@@ -140,14 +140,6 @@ pub fn refute<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limit
         };
     }
     search(initial, operations, limits)
-}
-
-/// Whether `first` had ended, known to its client, when `second` began.
-fn precedes(first: &Operation<'_>, second: &Operation<'_>) -> bool {
-    first.is_ok()
-        && first
-            .completed_at
-            .is_some_and(|end| end < second.invoked_at)
 }
 
 /// The definition, tried out. Orders that begin alike share their beginning.

@@ -249,6 +249,12 @@ impl<'a> Operation<'a> {
         self.completed_at.filter(|_| self.is_ok())
     }
 
+    /// Whether it had succeeded when the other began.
+    pub fn precedes(&self, other: &Operation<'_>) -> bool {
+        self.succeeded_at()
+            .is_some_and(|end| end < other.invoked_at)
+    }
+
     /// Why it certainly did not happen.
     pub fn failure(&self) -> Option<&'a Reason> {
         match self.completion.map(|event| &event.phase) {

@@ -38,6 +38,7 @@ struct AllCases {
 
 #[derive(Default)]
 struct Cases {
+    count: u64,
     /// The first cases in words.
     told: Vec<String>,
     /// Events of the operations that show the first one, by index.
@@ -66,9 +67,15 @@ pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgem
         }
         let longest = || list.reads.iter().max_by_key(|read| read.items.len());
         if let Some(reference) = last.or_else(longest) {
-            judge_reads(key, list, reference, &mut figures, &mut cases);
+            judge_reads(key, list, reference, &mut cases);
         }
     }
+    figures.duplicated = cases.duplicated.count;
+    figures.phantom = cases.phantom.count;
+    figures.failed_survived = cases.failed_survived.count;
+    figures.out_of_order = cases.out_of_order.count;
+    figures.contradicted_reads = cases.contradicted.count;
+    figures.stale_reads = cases.stale.count;
     figures.ledgers = lives.len() as u64;
     let (lost, read) = judge_lives(lives, &mut figures);
     let (violations, operations) = violations(&figures, &lost, read, cases);
@@ -112,13 +119,12 @@ fn judge_final(
     let mut latest: Option<&Append<'_>> = None;
     for value in last.items {
         if !seen.insert(*value) {
-            figures.duplicated += 1;
             let append = list.appends.get(value);
             let append = append.map(|append| append.invocation.index);
             let events = append.into_iter().chain([last.event.index]);
-            name(&mut cases.duplicated, events, || {
-                format!("{value} in key {key}")
-            });
+            cases
+                .duplicated
+                .add(events, || format!("{value} in key {key}"));
             continue;
         }
         let Some(append) = list
@@ -126,8 +132,7 @@ fn judge_final(
             .get(value)
             .filter(|append| append.invoked_at < last.completed_at)
         else {
-            figures.phantom += 1;
-            name(&mut cases.phantom, [last.event.index], || {
+            cases.phantom.add([last.event.index], || {
                 format!(
                     "{value} in key {key}, read by process {} at {}",
                     last.event.process,
@@ -138,9 +143,8 @@ fn judge_final(
         };
         match append.outcome {
             AppendOutcome::Failed => {
-                figures.failed_survived += 1;
                 let events = [append.invocation.index, last.event.index];
-                name(&mut cases.failed_survived, events, || {
+                cases.failed_survived.add(events, || {
                     format!("{value} in key {key}, {}", whose(append))
                 });
             }
@@ -150,10 +154,9 @@ fn judge_final(
                 ..
             } => {
                 if let Some(before) = latest.filter(|before| before.invoked_at > acknowledged_at) {
-                    figures.out_of_order += 1;
                     let appends = [before, append].map(|one| one.invocation.index);
                     let events = appends.into_iter().chain([last.event.index]);
-                    name(&mut cases.out_of_order, events, || {
+                    cases.out_of_order.add(events, || {
                         format!(
                             "{value} in key {key} stands after {}, which was invoked only at {} when {value} was already acknowledged",
                             before.value,
@@ -241,13 +244,7 @@ struct Known<'l, 'h> {
 }
 
 /// Each read against what the list finally held, and against what its client could already know.
-fn judge_reads(
-    key: &Key,
-    list: &List<'_>,
-    reference: &Read<'_>,
-    figures: &mut LedgerFigures,
-    cases: &mut AllCases,
-) {
+fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut AllCases) {
     let place: HashMap<i64, usize> = reference
         .items
         .iter()
@@ -287,7 +284,7 @@ fn judge_reads(
                 known.read = Some(before);
             }
         }
-        judge_read(key, (list, reference), (read, known), figures, cases);
+        judge_read(key, (list, reference), (read, known), cases);
     }
 }
 
@@ -302,7 +299,6 @@ fn judge_read(
     key: &Key,
     (list, reference): (&List<'_>, &Read<'_>),
     (read, known): (&Read<'_>, Known<'_, '_>),
-    figures: &mut LedgerFigures,
     cases: &mut AllCases,
 ) {
     let who = || {
@@ -316,9 +312,8 @@ fn judge_read(
     let length = read.items.len();
     let same = kept(read, reference);
     if same < length {
-        figures.contradicted_reads += 1;
         let events = [read.event.index, reference.event.index];
-        name(&mut cases.contradicted, events, || {
+        cases.contradicted.add(events, || {
             let (who, found) = (who(), read.items[same]);
             match reference.items.get(same) {
                 Some(instead) if read.is_final => format!(
@@ -334,9 +329,8 @@ fn judge_read(
             }
         });
     } else if let Some((place, append)) = known.append.filter(|(place, _)| *place >= length) {
-        figures.stale_reads += 1;
         let events = [append.invocation.index, read.event.index];
-        name(&mut cases.stale, events, || {
+        cases.stale.add(events, || {
             format!(
                 "{} read key {key} without {} ({} short), {}",
                 who(),
@@ -346,9 +340,8 @@ fn judge_read(
             )
         });
     } else if let Some(before) = known.read.filter(|before| before.items.len() > length) {
-        figures.stale_reads += 1;
         let events = [before.event.index, read.event.index];
-        name(&mut cases.stale, events, || {
+        cases.stale.add(events, || {
             format!(
                 "{} read {length} numbers in key {key} after process {} had read {} at {}",
                 who(),
@@ -363,8 +356,7 @@ fn judge_read(
             append.is_none_or(|append| append.invoked_at > read.completed_at)
         })
     {
-        figures.phantom += 1;
-        name(&mut cases.phantom, [read.event.index], || {
+        cases.phantom.add([read.event.index], || {
             let who = who();
             format!("{value} in key {key}, read by {who} before anybody appended it")
         });
@@ -397,34 +389,15 @@ fn violations(
         events.extend([Some(first.index), read].into_iter().flatten());
     }
     let kinds = [
-        (
-            figures.failed_survived,
-            "appends declared failed are there",
-            cases.failed_survived,
-        ),
-        (
-            figures.phantom,
-            "numbers are there that nobody had appended",
-            cases.phantom,
-        ),
-        (
-            figures.duplicated,
-            "numbers are there more than once",
-            cases.duplicated,
-        ),
-        (
-            figures.out_of_order,
-            "appends are out of order",
-            cases.out_of_order,
-        ),
-        (
-            figures.contradicted_reads,
-            "reads saw what the list did not keep",
-            cases.contradicted,
-        ),
-        (figures.stale_reads, "reads were stale", cases.stale),
+        (cases.failed_survived, "appends declared failed are there"),
+        (cases.phantom, "numbers are there that nobody had appended"),
+        (cases.duplicated, "numbers are there more than once"),
+        (cases.out_of_order, "appends are out of order"),
+        (cases.contradicted, "reads saw what the list did not keep"),
+        (cases.stale, "reads were stale"),
     ];
-    for (count, what, cases) in kinds {
+    for (cases, what) in kinds {
+        let count = cases.count;
         if count > 0 {
             if violations.is_empty() {
                 events = cases.events;
@@ -435,12 +408,15 @@ fn violations(
     (violations, events)
 }
 
-fn name(kind: &mut Cases, events: impl IntoIterator<Item = u64>, case: impl FnOnce() -> String) {
-    if kind.told.is_empty() {
-        kind.events.extend(events);
-    }
-    if kind.told.len() < NAMED {
-        kind.told.push(case());
+impl Cases {
+    fn add(&mut self, events: impl IntoIterator<Item = u64>, case: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.told.is_empty() {
+            self.events.extend(events);
+        }
+        if self.told.len() < NAMED {
+            self.told.push(case());
+        }
     }
 }
 

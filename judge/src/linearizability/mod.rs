@@ -44,7 +44,7 @@ pub use online::Online;
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::history::Operation;
-use crate::model::{Model, Register};
+use crate::model::{Model, Register, of_registers};
 use crate::special::Decision;
 use crate::verdict::{Budget, Checker, Validity, Verdict, Watch};
 use crate::{History, Key, Op, Ret};
@@ -116,9 +116,7 @@ impl Object<'_> {
 impl Linearizable<Register> {
     /// Registers that hold nothing at first, with read, write and cas.
     pub fn cas_register() -> Self {
-        Self::new(Register::default(), |op| {
-            matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. })
-        })
+        Self::new(Register::default(), of_registers)
     }
 }
 

@@ -78,7 +78,7 @@ fn of_accounts(op: &Op) -> bool {
     of_multi_registers(op) || matches!(op, Op::Transfer { .. })
 }
 
-fn of_registers(op: &Op) -> bool {
+pub(crate) fn of_registers(op: &Op) -> bool {
     matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. })
 }
 

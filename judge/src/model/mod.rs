@@ -54,6 +54,7 @@ mod set;
 mod stack;
 
 pub use accounts::Accounts;
+pub(crate) use catalogue::of_registers;
 pub use catalogue::{Visitor, with};
 pub use counter::Counter;
 pub use fenced_lock::FencedLock;

@@ -115,19 +115,12 @@ impl<M: Model + 'static> Checker for Sequential<M> {
     }
 }
 
-/// An operation that may be taken.
-#[derive(Clone, Copy)]
-struct Pending<'a> {
-    operation: Operation<'a>,
-    ret: Option<&'a Ret>,
-}
-
 /// The operations of one object by process.
 struct OrderSearch<'a> {
     /// Those that happened, in the order of the process.
-    processes: Vec<Vec<Pending<'a>>>,
+    processes: Vec<Vec<Operation<'a>>>,
     /// Those of unknown outcome, each with the process whose operations come before it.
-    optional: Vec<(usize, Pending<'a>)>,
+    optional: Vec<(usize, Operation<'a>)>,
 }
 
 /// How far each process has come, then which optional operations were used, in words of 32 bits.
@@ -158,11 +151,8 @@ impl<'a> OrderSearch<'a> {
                     processes.push(Vec::new());
                     processes.len() - 1
                 });
-            let step = Pending {
-                operation: *operation,
-                ret: operation.ret(),
-            };
-            match step.ret {
+            let step = *operation;
+            match step.ret() {
                 Some(_) => search.processes[process].push(step),
                 None if operation.op().is_read_only() => {}
                 None => search.optional.push((process, step)),
@@ -235,7 +225,7 @@ impl<'a> OrderSearch<'a> {
         taken.map(|place| *place as usize).sum()
     }
 
-    fn head(&self, places: &[u32], process: usize) -> Option<&Pending<'a>> {
+    fn head(&self, places: &[u32], process: usize) -> Option<&Operation<'a>> {
         self.processes[process].get(places[process] as usize)
     }
 
@@ -247,8 +237,7 @@ impl<'a> OrderSearch<'a> {
     fn settle<M: Model>(&self, places: &mut Places, state: &M) {
         for process in 0..self.processes.len() {
             while self.head(places, process).is_some_and(|step| {
-                step.operation.op().is_read_only()
-                    && state.step(step.operation.op(), step.ret).is_some()
+                step.op().is_read_only() && state.step(step.op(), step.ret()).is_some()
             }) {
                 places[process] += 1;
             }
@@ -260,9 +249,9 @@ impl<'a> OrderSearch<'a> {
         let mut heads: Vec<(usize, usize)> = Vec::new();
         for process in 0..self.processes.len() {
             if let Some(step) = self.head(places, process)
-                && state.step(step.operation.op(), step.ret).is_some()
+                && state.step(step.op(), step.ret()).is_some()
             {
-                let completed_at = step.operation.completed_at.unwrap_or(usize::MAX);
+                let completed_at = step.completed_at.unwrap_or(usize::MAX);
                 heads.push((completed_at, process));
             }
         }
@@ -270,7 +259,7 @@ impl<'a> OrderSearch<'a> {
         let mut next: Vec<usize> = Vec::new();
         let mut ops: HashSet<&Op> = HashSet::new();
         for (number, (process, step)) in self.optional.iter().enumerate() {
-            let op = step.operation.op();
+            let op = step.op();
             if !self.is_used(places, number)
                 && self.head(places, *process).is_none()
                 && state.step(op, None).is_some_and(|after| after != *state)
@@ -297,7 +286,7 @@ impl<'a> OrderSearch<'a> {
                 &self.optional[number].1
             }
         };
-        let state = frame.state.step(taken.operation.op(), taken.ret);
+        let state = frame.state.step(taken.op(), taken.ret());
         (places, state.expect("only possible steps are tried"))
     }
 
@@ -307,22 +296,19 @@ impl<'a> OrderSearch<'a> {
             return Verdict::invalid("no order explains the results");
         };
         let stuck = (0..self.processes.len()).filter_map(|process| self.head(places, process));
-        let stuck: Vec<&Pending<'_>> = stuck.take(NAMED_MAX).collect();
+        let stuck: Vec<&Operation<'_>> = stuck.take(NAMED_MAX).collect();
         let named: Vec<String> = stuck
             .iter()
             .map(|step| {
                 format!(
                     "{} of process {} (index {})",
-                    step.operation.op().name(),
-                    step.operation.invocation.process,
-                    step.operation.invocation.index
+                    step.op().name(),
+                    step.invocation.process,
+                    step.invocation.index
                 )
             })
             .collect();
-        let indexes: Vec<u64> = stuck
-            .iter()
-            .map(|step| step.operation.invocation.index)
-            .collect();
+        let indexes: Vec<u64> = stuck.iter().map(|step| step.invocation.index).collect();
         Verdict::invalid(format!(
             "no order that keeps the order of each process explains all results; the longest takes {taken} operations to {}, and then none can follow of: {}",
             state.describe(),

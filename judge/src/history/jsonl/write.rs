@@ -1,6 +1,7 @@
 //! Writes history files, an event at a time, cheaply enough to sit in the path of every operation.
 
-use super::super::{Event, Header, Key, Mop, NemesisEvent, Op, Phase, Ret, Seen, Value};
+use super::super::{Event, Header, Mop, NemesisEvent, Op, Phase, Ret, Seen};
+use serde::Serialize;
 use std::io::{self, Write};
 
 /// Bytes that are gathered before they go to the file.
@@ -45,11 +46,11 @@ impl<W: Write> Writer<W> {
     pub fn append_nemesis(&mut self, event: &NemesisEvent) -> io::Result<()> {
         let line = &mut self.buffer;
         text(line, "{\"index\":");
-        number(line, event.index);
+        json(line, event.index);
         text(line, ",\"time\":");
-        number(line, event.time);
+        json(line, event.time);
         text(line, ",\"process\":\"nemesis\",\"type\":\"info\",\"f\":");
-        quoted(line, &event.f);
+        json(line, &event.f);
         text(line, ",\"value\":");
         serde_json::to_writer(&mut *line, &event.value)?;
         text(line, "}\n");
@@ -101,11 +102,11 @@ impl<W: Write> Writer<W> {
 
 fn write_event(line: &mut Vec<u8>, event: &Event) {
     text(line, "{\"index\":");
-    number(line, event.index);
+    json(line, event.index);
     text(line, ",\"time\":");
-    number(line, event.time);
+    json(line, event.time);
     text(line, ",\"process\":");
-    number(line, event.process.0);
+    json(line, event.process.0);
     text(
         line,
         match &event.phase {
@@ -122,7 +123,7 @@ fn write_event(line: &mut Vec<u8>, event: &Event) {
     }
     if let Phase::Fail(reason) | Phase::Info(reason) = &event.phase {
         text(line, ",\"error\":");
-        quoted(line, &reason.0);
+        json(line, &reason.0);
     }
     text(line, "}\n");
 }
@@ -134,7 +135,7 @@ pub(super) fn operation(line: &mut Vec<u8>, op: &Op) {
     text(line, "\"");
     if let Some(on) = op.key() {
         text(line, ",\"key\":");
-        key(line, on);
+        json(line, on);
     }
     text(line, ",\"value\":");
 }
@@ -143,28 +144,28 @@ pub(super) fn operation(line: &mut Vec<u8>, op: &Op) {
 pub(super) fn argument(line: &mut Vec<u8>, op: &Op) {
     match op {
         Op::Write { value: v, .. } | Op::Enqueue { value: v, .. } | Op::Push { value: v, .. } => {
-            value(line, v);
+            json(line, v);
         }
         Op::Append { value, .. } | Op::Add { value, .. } | Op::Remove { value, .. } => {
-            signed(line, *value);
+            json(line, value);
         }
-        Op::Send { value: n, .. } | Op::Poll { from: n, .. } => signed(line, *n),
-        Op::Call { text, .. } => quoted(line, text),
-        Op::Publish { value, .. } | Op::Watch { after: value, .. } => signed(line, *value),
-        Op::Concat { suffix, .. } => quoted(line, suffix),
-        Op::Cas { from, to, .. } => array(line, [from, to], value),
-        Op::Acquire { owner, .. } | Op::Release { owner, .. } => value(line, owner),
+        Op::Send { value: n, .. } | Op::Poll { from: n, .. } => json(line, n),
+        Op::Call { text, .. } => json(line, text),
+        Op::Publish { value, .. } | Op::Watch { after: value, .. } => json(line, value),
+        Op::Concat { suffix, .. } => json(line, suffix),
+        Op::Cas { from, to, .. } => json(line, [from, to]),
+        Op::Acquire { owner, .. } | Op::Release { owner, .. } => json(line, owner),
         Op::Transfer { from, to, amount } => {
             text(line, "{\"from\":");
-            key(line, from);
+            json(line, from);
             text(line, ",\"to\":");
-            key(line, to);
+            json(line, to);
             text(line, ",\"amount\":");
-            signed(line, *amount);
+            json(line, amount);
             line.push(b'}');
         }
-        Op::ReadAll { keys } => array(line, &**keys, key),
-        Op::Txn { ops } => array(line, &**ops, |line, op| step(line, op, None)),
+        Op::ReadAll { keys } => json(line, keys),
+        Op::Txn { ops } => steps(line, ops, &[]),
         Op::Read { .. }
         | Op::List { .. }
         | Op::Delete { .. }
@@ -176,102 +177,34 @@ pub(super) fn argument(line: &mut Vec<u8>, op: &Op) {
 
 fn result(line: &mut Vec<u8>, op: &Op, ret: &Ret) {
     match (op, ret) {
-        (_, Ret::Value(v)) => value(line, v),
-        (_, Ret::List(items)) => array(line, items, |line, item| signed(line, *item)),
-        (_, Ret::Map(entries)) => array(line, &**entries, |line, (on, held)| {
-            line.push(b'[');
-            key(line, on);
-            line.push(b',');
-            value(line, held);
-            line.push(b']');
-        }),
-        (Op::Txn { ops }, Ret::Txn(seen)) => {
-            array(line, ops.iter().zip(&**seen), |line, (op, seen)| {
-                step(line, op, Some(seen));
-            });
-        }
+        (_, Ret::Value(value)) => json(line, value),
+        (_, Ret::List(items)) => json(line, items),
+        (_, Ret::Map(entries)) => json(line, entries),
+        (Op::Txn { ops }, Ret::Txn(seen)) => steps(line, ops, seen),
         (_, Ret::Done | Ret::Txn(_)) => text(line, "null"),
     }
 }
 
-fn step(line: &mut Vec<u8>, op: &Mop, seen: Option<&Seen>) {
-    text(
-        line,
-        match op {
-            Mop::Read { .. } => "[\"r\",",
-            Mop::Write { .. } => "[\"w\",",
-            Mop::Append { .. } => "[\"append\",",
-        },
-    );
-    key(line, op.key());
-    line.push(b',');
-    match (op, seen) {
-        (Mop::Write { value: v, .. }, _) => value(line, v),
-        (Mop::Append { value, .. }, _) => signed(line, *value),
-        (_, Some(Seen::Value(v))) => value(line, v),
-        (_, Some(Seen::List(items))) => array(line, &**items, |line, item| signed(line, *item)),
-        (_, Some(Seen::Done) | None) => text(line, "null"),
-    }
-    line.push(b']');
-}
-
-fn array<T>(
-    line: &mut Vec<u8>,
-    items: impl IntoIterator<Item = T>,
-    mut item: impl FnMut(&mut Vec<u8>, T),
-) {
+fn steps(line: &mut Vec<u8>, ops: &[Mop], seen: &[Seen]) {
     line.push(b'[');
-    for (i, each) in items.into_iter().enumerate() {
-        if i > 0 {
-            line.push(b',');
+    for (at, op) in ops.iter().enumerate() {
+        line.extend((at > 0).then_some(b','));
+        match (op, seen.get(at)) {
+            (Mop::Write { key, value }, _) => json(line, ("w", key, value)),
+            (Mop::Append { key, value }, _) => json(line, ("append", key, value)),
+            (Mop::Read { key }, Some(Seen::Value(value))) => json(line, ("r", key, value)),
+            (Mop::Read { key }, Some(Seen::List(items))) => json(line, ("r", key, items)),
+            (Mop::Read { key }, _) => json(line, ("r", key, ())),
         }
-        item(line, each);
     }
     line.push(b']');
-}
-
-fn key(line: &mut Vec<u8>, key: &Key) {
-    match key {
-        Key::Int(n) => signed(line, *n),
-        Key::Text(s) => quoted(line, s),
-    }
-}
-
-fn value(line: &mut Vec<u8>, value: &Value) {
-    match value {
-        Value::Nil => text(line, "null"),
-        Value::Int(n) => signed(line, *n),
-        Value::Text(s) => quoted(line, s),
-    }
 }
 
 fn text(line: &mut Vec<u8>, text: &str) {
     line.extend_from_slice(text.as_bytes());
 }
 
-fn quoted(line: &mut Vec<u8>, text: &str) {
-    serde_json::to_writer(line, text)
-        .expect("a text always has a JSON form, and a Vec takes all bytes");
-}
-
-fn signed(line: &mut Vec<u8>, n: i64) {
-    if n < 0 {
-        line.push(b'-');
-    }
-    number(line, n.unsigned_abs());
-}
-
-/// Decimal digits, without the formatting machinery: most of a line is numbers.
-fn number(line: &mut Vec<u8>, mut n: u64) {
-    let mut digits = [0u8; 20];
-    let mut at = digits.len();
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (n % 10) as u8;
-        n /= 10;
-        if n == 0 {
-            break;
-        }
-    }
-    line.extend_from_slice(&digits[at..]);
+fn json(line: &mut Vec<u8>, value: impl Serialize) {
+    serde_json::to_writer(line, &value)
+        .expect("all of an event has a JSON form, and a Vec takes all bytes");
 }

@@ -26,7 +26,7 @@ use crate::findings::examine;
 use crate::history::Operation;
 use crate::linearizability::objects;
 use crate::meter::{Exhausted, Meter};
-use crate::model::{Model, Register};
+use crate::model::{Model, Register, of_registers};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Op, Ret, Value};
 use graph::{Edge, Graph};
@@ -211,10 +211,6 @@ impl Session {
         graph.accesses = accesses.to_vec();
         graph
     }
-}
-
-fn of_registers(op: &Op) -> bool {
-    matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. })
 }
 
 impl Checker for Session {
