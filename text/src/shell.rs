@@ -1,6 +1,7 @@
 //! Words of a command line, as a shell splits them and takes them.
 
 /// The words of a text, with quotes around those that hold spaces. `None`: a quote is not closed.
+/// Unlike in a shell, `\` and `#` mean nothing: values of flags keep them.
 pub fn split(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

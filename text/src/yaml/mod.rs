@@ -2,8 +2,7 @@
 //!
 //! A name that stands twice in one map is refused wherever it is: of two values, nobody knows which one was meant.
 
-mod distinct;
-mod place;
+mod walk;
 mod words;
 
 #[cfg(test)]
@@ -58,10 +57,8 @@ impl<'a> Document<'a> {
     /// Checks that it is YAML in which no name stands twice.
     pub fn new(text: &'a str, origin: &'a str) -> Result<Self, Error> {
         let document = Self { text, origin };
-        match serde_yaml::from_str(text) {
-            Ok(distinct::Distinct) => Ok(document),
-            Err(error) => Err(document.error(&error)),
-        }
+        walk::check(text).map_err(|error| document.error(&error))?;
+        Ok(document)
     }
 
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, Error> {
@@ -84,7 +81,7 @@ impl<'a> Document<'a> {
             .error(&error);
             let place = parts
                 .iter()
-                .find_map(|part| place::of(self.text, &joined(part, &error.named())));
+                .find_map(|part| walk::place(self.text, &joined(part, &error.named())));
             Error { place, ..error }
         })
     }
@@ -93,7 +90,7 @@ impl<'a> Document<'a> {
     pub fn refuse(&self, paths: &[&str], problem: impl fmt::Display) -> Error {
         Error {
             origin: self.origin.to_owned(),
-            place: paths.iter().find_map(|path| place::of(self.text, path)),
+            place: paths.iter().find_map(|path| walk::place(self.text, path)),
             part: String::new(),
             path: String::new(),
             problem: problem.to_string(),

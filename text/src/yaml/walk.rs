@@ -1,0 +1,179 @@
+//! A walk over a YAML text, which finds names that stand twice in one map, and where a value stands.
+//!
+//! The parser tells places with errors only. So the walk fails on arriving at either.
+
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess,
+    VariantAccess, Visitor,
+};
+use std::collections::HashSet;
+use std::fmt;
+
+/// An error unless it is YAML in whose maps each name stands once.
+pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
+    Way(None).deserialize(serde_yaml::Deserializer::from_str(text))
+}
+
+/// Line and column of the value at a path such as `tests[2].settings.sync`, if there is one. Names may have dots.
+pub fn place(text: &str, path: &str) -> Option<(usize, usize)> {
+    let deserializer = serde_yaml::Deserializer::from_str(text);
+    let error = Way(Some(path)).deserialize(deserializer).err()?;
+    let at = error.location()?;
+    error
+        .to_string()
+        .contains(ARRIVED)
+        .then(|| (at.line(), at.column()))
+}
+
+const ARRIVED: &str = "arrived at the value that was looked for";
+
+/// What is still to go; nothing in parts that the path does not lead through.
+struct Way<'a>(Option<&'a str>);
+
+impl Way<'_> {
+    /// At a value that has no parts.
+    fn end<E: Error>(&self) -> Result<(), E> {
+        match self.0 == Some("") {
+            true => Err(E::custom(ARRIVED)),
+            false => Ok(()),
+        }
+    }
+
+    /// The way that remains from the part with this name.
+    fn through(&self, name: &str) -> Option<&str> {
+        let rest = self.0?.strip_prefix(name)?;
+        match rest.as_bytes() {
+            [] | [b'[', ..] => Some(rest),
+            [b'.', ..] => Some(&rest[1..]),
+            _ => None,
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Way<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Way<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        self.end()?;
+        let mut seen = HashSet::new();
+        while let Some(name) = map.next_key_seed(Name(&mut seen))? {
+            map.next_value_seed(Way(self.through(&name)))?;
+        }
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        self.end()?;
+        let mut at = 0;
+        while let Some(()) = list.next_element_seed(Way(self.through(&format!("[{at}]"))))? {
+            at += 1;
+        }
+        Ok(())
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<(), A::Error> {
+        let (_, value) = tagged.variant::<IgnoredAny>()?;
+        value.newtype_variant_seed(Way(None))
+    }
+
+    /// An empty text.
+    fn visit_none<E: Error>(self) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_i128<E: Error>(self, _: i128) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_u128<E: Error>(self, _: u128) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_bool<E: Error>(self, _: bool) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_i64<E: Error>(self, _: i64) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_u64<E: Error>(self, _: u64) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_f64<E: Error>(self, _: f64) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<(), E> {
+        self.end()
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<(), E> {
+        self.end()
+    }
+}
+
+/// A name in a map that must not have been seen.
+struct Name<'a>(&'a mut HashSet<String>);
+
+impl Name<'_> {
+    fn take<E: Error>(self, name: String) -> Result<String, E> {
+        match self.0.insert(name.clone()) {
+            true => Ok(name),
+            false => Err(E::custom(format!("`{name}` stands there twice"))),
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Name<'_> {
+    type Value = String;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Name<'_> {
+    type Value = String;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a name")
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<String, E> {
+        self.take(name.to_owned())
+    }
+
+    fn visit_bool<E: Error>(self, name: bool) -> Result<String, E> {
+        self.take(name.to_string())
+    }
+
+    fn visit_i64<E: Error>(self, name: i64) -> Result<String, E> {
+        self.take(name.to_string())
+    }
+
+    fn visit_u64<E: Error>(self, name: u64) -> Result<String, E> {
+        self.take(name.to_string())
+    }
+
+    fn visit_f64<E: Error>(self, name: f64) -> Result<String, E> {
+        self.take(name.to_string())
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<String, E> {
+        self.take("null".to_owned())
+    }
+}
