@@ -126,21 +126,11 @@ impl Watch for ScopedWatch {
     }
 }
 
-/// The same checkers, shown the objects of this kind one by one. That is exact, as no operation is on two of them
+/// Shows a checker the objects of this kind one by one. That is exact, as no operation is on two of them
 /// (linearizability is local: Herlihy and Wing 1990, theorem 1), and much cheaper.
-pub(crate) fn one_by_one(
-    checkers: Vec<Box<dyn Checker>>,
-    kind: ObjectKind,
-) -> Vec<Box<dyn Checker>> {
-    let checkers = checkers.into_iter();
-    checkers
-        .map(|checker| -> Box<dyn Checker> { Box::new(OneByOne { kind, checker }) })
-        .collect()
-}
-
-struct OneByOne {
-    kind: ObjectKind,
-    checker: Box<dyn Checker>,
+pub(crate) struct OneByOne {
+    pub kind: ObjectKind,
+    pub checker: Box<dyn Checker>,
 }
 
 impl Checker for OneByOne {
@@ -250,8 +240,11 @@ mod tests {
 
     #[test]
     fn objects_are_shown_one_by_one_and_the_worst_verdict_counts() {
-        let checkers = one_by_one(vec![Box::new(Narrow)], MULTI_REGISTER);
-        let judge = |keys: &[i64]| checkers[0].check(&history(keys), Budget::default());
+        let checker = OneByOne {
+            kind: MULTI_REGISTER,
+            checker: Box::new(Narrow),
+        };
+        let judge = |keys: &[i64]| checker.check(&history(keys), Budget::default());
         // Three keys are one object.
         let verdict = judge(&[0, 3, 2, 7, 5]);
         assert_eq!(verdict.valid, Validity::Valid);

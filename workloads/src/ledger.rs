@@ -12,11 +12,11 @@
 use crate::finale::until_ok;
 use crate::generator::Boxed;
 use crate::keys;
-use crate::{Context, Generator, Next, Workload, seed};
+use crate::objects::endless;
+use crate::{Workload, seed};
 use checker::{Checker, Key, Op, ledger};
 use parking_lot::Mutex;
 use rand::RngExt;
-use rand_pcg::Pcg64;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,14 +31,6 @@ pub const APPENDS_PER_LIST: i64 = 256;
 #[derive(Debug)]
 pub struct Ledger {
     ops_per_read: u32,
-    written: Arc<Mutex<BTreeSet<i64>>>,
-}
-
-struct Appends {
-    rng: Pcg64,
-    ops_per_read: u32,
-    /// The number that each thread used last.
-    last: BTreeMap<u64, i64>,
     written: Arc<Mutex<BTreeSet<i64>>>,
 }
 
@@ -86,12 +78,26 @@ impl Workload for Ledger {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        Box::new(Appends {
-            rng: seed::stream(seed, "ledger"),
-            ops_per_read: self.ops_per_read,
-            last: BTreeMap::new(),
-            written: Arc::clone(&self.written),
-        })
+        let mut rng = seed::stream(seed, "ledger");
+        let (ops_per_read, written) = (self.ops_per_read, Arc::clone(&self.written));
+        // The number that each thread used last.
+        let mut numbers = BTreeMap::new();
+        endless(Box::new(move |thread| {
+            let last = numbers.entry(thread).or_insert(0);
+            if ops_per_read > 0 && rng.random_ratio(1, ops_per_read) && *last > 0 {
+                let key = Key::Int(list_of(thread, *last));
+                return Op::List { key };
+            }
+            *last += 1;
+            let list = list_of(thread, *last);
+            if (*last - 1) % APPENDS_PER_LIST == 0 {
+                written.lock().insert(list);
+            }
+            Op::Append {
+                key: Key::Int(list),
+                value: *last,
+            }
+        }))
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
@@ -107,30 +113,5 @@ impl Workload for Ledger {
 
     fn blocks(&self) -> Vec<i64> {
         vec![FIRST_KEY]
-    }
-}
-
-impl Generator for Appends {
-    fn next(&mut self, ctx: &Context<'_>) -> Next {
-        let Some(process) = ctx.free.first() else {
-            return Next::Pending { until: None };
-        };
-        let thread = ctx.thread(*process);
-        let last = self.last.entry(thread).or_insert(0);
-        let reads = self.ops_per_read > 0 && self.rng.random_ratio(1, self.ops_per_read);
-        if reads && *last > 0 {
-            let key = Key::Int(list_of(thread, *last));
-            return Next::Op(*process, Op::List { key });
-        }
-        *last += 1;
-        let list = list_of(thread, *last);
-        if (*last - 1) % APPENDS_PER_LIST == 0 {
-            self.written.lock().insert(list);
-        }
-        let op = Op::Append {
-            key: Key::Int(list),
-            value: *last,
-        };
-        Next::Op(*process, op)
     }
 }

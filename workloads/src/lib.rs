@@ -16,9 +16,6 @@
 //! | [`seed`] | one stream of random numbers per component |
 //! | [`simulate`] | virtual time, for tests |
 
-// A workload lists its ranges of keys, and most have one.
-#![allow(clippy::single_range_in_vec_init)]
-
 pub mod bank;
 mod finale;
 pub mod generator;
@@ -65,6 +62,14 @@ impl Context<'_> {
     /// The worker thread of a process.
     pub fn thread(&self, process: ProcessId) -> u64 {
         process.0 % self.threads.max(1)
+    }
+
+    /// Gives the first free process the operation that is made for it; none is made while all are busy.
+    fn offer(&self, make: impl FnOnce(ProcessId) -> Op) -> Next {
+        match self.free.first() {
+            Some(process) => Next::Op(*process, make(*process)),
+            None => Next::Pending { until: None },
+        }
     }
 }
 

@@ -9,18 +9,12 @@ use checker::store::BLOCK;
 use checker::{Event, Op, Phase, Value};
 use std::collections::HashMap;
 
-pub(crate) const MUTEX: ObjectKind = ObjectKind {
-    first_key: keys::MUTEX,
-    width: 1,
-    make: |place| {
-        Box::new(Lock {
-            place,
-            believed: HashMap::new(),
-        })
-    },
-    finale: Finale::None,
-    one_by_one: false,
-};
+pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, Finale::None, |place| {
+    Box::new(Lock {
+        place,
+        believed: HashMap::new(),
+    })
+});
 
 pub(crate) const FENCED_LOCK: ObjectKind = ObjectKind {
     first_key: keys::FENCED_LOCK,

@@ -10,8 +10,10 @@ use crate::{Context, Generator, Next, Workload, judges, seed};
 use checker::store::BLOCK;
 use checker::{Checker, Event, Key, Op};
 use parking_lot::Mutex;
+use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Values and elements of one object are numbered within a block of their own.
@@ -24,6 +26,13 @@ pub trait Object: Send {
 
     /// How an operation went.
     fn observe(&mut self, _thread: u64, _event: &Event) {}
+}
+
+/// A function of the thread is an object that does not care how operations went.
+impl<F: FnMut(u64) -> Op + Send> Object for F {
+    fn op(&mut self, thread: u64) -> Op {
+        self(thread)
+    }
 }
 
 /// Where an object's keys and values come from.
@@ -95,6 +104,21 @@ impl Objects {
 }
 
 impl ObjectKind {
+    /// Objects of one key each.
+    pub(crate) const fn single(
+        first_key: i64,
+        finale: Finale,
+        make: fn(Supply) -> Box<dyn Object>,
+    ) -> Self {
+        Self {
+            first_key,
+            width: 1,
+            make,
+            finale,
+            one_by_one: false,
+        }
+    }
+
     /// The number of the object that a key belongs to.
     pub fn number(&self, key: &Key) -> Option<i64> {
         match key {
@@ -121,6 +145,10 @@ impl Supply {
     pub fn key(&self) -> Key {
         self.keys[0].clone()
     }
+
+    pub(crate) fn any_key(&mut self) -> Key {
+        self.keys[self.rng.random_range(0..self.keys.len())].clone()
+    }
 }
 
 impl Workload for Objects {
@@ -133,23 +161,16 @@ impl Workload for Objects {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        let (kind, ops, name) = (self.kind, self.ops, self.name);
-        let used = Arc::clone(&self.used);
-        let make = move |number: &Key| -> Boxed {
-            let number = match number {
-                Key::Int(number) => *number,
-                Key::Text(_) => unreachable!("objects are numbered"),
-            };
-            used.lock().insert(number);
-            let object = (kind.make)(Supply {
+        let (kind, name) = (self.kind, self.name);
+        let numbers = 0..BLOCK / kind.width;
+        in_turns(numbers, self.ops, self.threads, &self.used, move |number| {
+            let rng = seed::stream(seed, &format!("{name}/{number}"));
+            (kind.make)(Supply {
                 keys: kind.keys(number),
-                rng: seed::stream(seed, &format!("{name}/{number}")),
+                rng,
                 last_value: number * VALUES_PER_OBJECT,
-            });
-            Box::new(Limit::new(ops, Box::new(OneObject { object, threads: 1 })))
-        };
-        let numbers = (0..BLOCK / self.kind.width).map(Key::Int);
-        Box::new(PerKey::new(numbers, self.threads, make))
+            })
+        })
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
@@ -163,11 +184,14 @@ impl Workload for Objects {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let checkers = judges::of(&self.model);
-        match self.kind.one_by_one {
-            false => checkers,
-            true => judges::one_by_one(checkers, self.kind),
-        }
+        let kind = self.kind;
+        let shown = |checker| -> Box<dyn Checker> {
+            match kind.one_by_one {
+                false => checker,
+                true => Box::new(judges::OneByOne { kind, checker }),
+            }
+        };
+        judges::of(&self.model).into_iter().map(shown).collect()
     }
 
     fn blocks(&self) -> Vec<i64> {
@@ -175,13 +199,34 @@ impl Workload for Objects {
     }
 }
 
+/// Objects of these numbers, each for `ops` operations by a group of `threads`. Those that are begun are noted in `used`.
+pub(crate) fn in_turns(
+    numbers: Range<i64>,
+    ops: u64,
+    threads: u64,
+    used: &Arc<Mutex<BTreeSet<i64>>>,
+    make: impl Fn(i64) -> Box<dyn Object> + Send + 'static,
+) -> Boxed {
+    let used = Arc::clone(used);
+    let begin = move |number: &Key| -> Boxed {
+        let Key::Int(number) = *number else {
+            unreachable!("objects are numbered")
+        };
+        used.lock().insert(number);
+        Box::new(Limit::new(ops, endless(make(number))))
+    };
+    Box::new(PerKey::new(numbers.map(Key::Int), threads, begin))
+}
+
+/// The operations of one object, for whichever process is free.
+pub(crate) fn endless(object: Box<dyn Object>) -> Boxed {
+    Box::new(OneObject { object, threads: 1 })
+}
+
 impl Generator for OneObject {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         self.threads = ctx.threads.max(1);
-        match ctx.free.first() {
-            Some(process) => Next::Op(*process, self.object.op(ctx.thread(*process))),
-            None => Next::Pending { until: None },
-        }
+        ctx.offer(|process| self.object.op(ctx.thread(process)))
     }
 
     fn observe(&mut self, event: &Event) {

@@ -5,59 +5,35 @@ use crate::objects::{Finale, Object, ObjectKind, Supply};
 use checker::{Key, Op, Value};
 use rand::RngExt;
 
-pub(crate) const FIFO_QUEUE: ObjectKind = ObjectKind {
-    first_key: keys::FIFO_QUEUE,
-    width: 1,
-    make: |place| {
-        Box::new(Line {
-            place,
-            put: |key, value| Op::Enqueue { key, value },
-            take: dequeue,
-        })
-    },
-    finale: Finale::Drain(|key| dequeue(key.clone())),
-    one_by_one: false,
-};
+pub(crate) const FIFO_QUEUE: ObjectKind =
+    ObjectKind::single(keys::FIFO_QUEUE, Finale::Drain(dequeue), |place| {
+        in_and_out(place, |key, value| Op::Enqueue { key, value }, dequeue)
+    });
 
 pub(crate) const TOTAL_QUEUE: ObjectKind = ObjectKind {
     first_key: keys::TOTAL_QUEUE,
     ..FIFO_QUEUE
 };
 
-pub(crate) const STACK: ObjectKind = ObjectKind {
-    first_key: keys::STACK,
-    width: 1,
-    make: |place| {
-        Box::new(Line {
-            place,
-            put: |key, value| Op::Push { key, value },
-            take: pop,
-        })
-    },
-    finale: Finale::Drain(|key| pop(key.clone())),
-    one_by_one: false,
-};
+pub(crate) const STACK: ObjectKind = ObjectKind::single(keys::STACK, Finale::Drain(pop), |place| {
+    in_and_out(place, |key, value| Op::Push { key, value }, pop)
+});
 
-fn dequeue(key: Key) -> Op {
-    Op::Dequeue { key }
+fn dequeue(key: &Key) -> Op {
+    Op::Dequeue { key: key.clone() }
 }
 
-fn pop(key: Key) -> Op {
-    Op::Pop { key }
+fn pop(key: &Key) -> Op {
+    Op::Pop { key: key.clone() }
 }
 
-struct Line {
-    place: Supply,
+fn in_and_out(
+    mut place: Supply,
     put: fn(Key, Value) -> Op,
-    take: fn(Key) -> Op,
-}
-
-impl Object for Line {
-    fn op(&mut self, _thread: u64) -> Op {
-        let key = self.place.key();
-        match self.place.rng.random_bool(0.5) {
-            true => (self.put)(key, Value::Int(self.place.fresh())),
-            false => (self.take)(key),
-        }
-    }
+    take: fn(&Key) -> Op,
+) -> Box<dyn Object> {
+    Box::new(move |_| match place.rng.random_bool(0.5) {
+        true => put(place.key(), Value::Int(place.fresh())),
+        false => take(&place.key()),
+    })
 }

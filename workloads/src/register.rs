@@ -8,11 +8,12 @@
 //! would succeed.
 
 use crate::finale::until_ok;
-use crate::generator::{Boxed, Limit, PerKey};
+use crate::generator::Boxed;
 use crate::keys;
-use crate::{Context, Generator, Next, Workload, seed};
+use crate::objects::{Object, in_turns};
+use crate::{Workload, seed};
 use checker::store::BLOCK;
-use checker::{Checker, Event, Key, Op, Phase, Ret, Value, linearizability};
+use checker::{Checker, Event, Key, Op, Value, linearizability};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -106,28 +107,19 @@ impl Workload for Register {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        let used = Arc::clone(&self.used);
-        let weights = self.weights;
-        let ops_per_key = self.ops_per_key;
-        let (name, first_key) = (self.name, self.first_key);
-        let make = move |key: &Key| -> Boxed {
-            let number = match key {
-                Key::Int(number) => *number,
-                Key::Text(_) => unreachable!("the keys below are numbers"),
-            };
-            used.lock().insert(number);
-            let one = OneKey {
-                key: key.clone(),
+        let (name, first_key, weights) = (self.name, self.first_key, self.weights);
+        // A key's values must not run over: 2^40 keys of a million values stay below 2^63.
+        let keys = first_key..first_key + BLOCK;
+        let (ops, threads) = (self.ops_per_key, self.threads_per_key);
+        in_turns(keys, ops, threads, &self.used, move |key| {
+            Box::new(OneKey {
+                key: Key::Int(key),
                 rng: seed::stream(seed, &format!("{name}/key/{key}")),
                 weights,
-                next_value: (number - first_key) * VALUES_PER_KEY,
+                next_value: (key - first_key) * VALUES_PER_KEY,
                 seen: Value::Nil,
-            };
-            Box::new(Limit::new(ops_per_key, Box::new(one)))
-        };
-        // A key's values must not run over: 2^40 keys of a million values stay below 2^63.
-        let keys = (first_key..first_key + BLOCK).map(Key::Int);
-        Box::new(PerKey::new(keys, self.threads_per_key, make))
+            })
+        })
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
@@ -151,8 +143,10 @@ impl OneKey {
         self.next_value += 1;
         Value::Int(self.next_value)
     }
+}
 
-    fn op(&mut self) -> Op {
+impl Object for OneKey {
+    fn op(&mut self, _thread: u64) -> Op {
         let key = self.key.clone();
         let [read, write, cas] = self.weights;
         let draw = self.rng.random_range(0..(read + write + cas).max(1));
@@ -178,25 +172,8 @@ impl OneKey {
             }
         }
     }
-}
 
-impl Generator for OneKey {
-    fn next(&mut self, ctx: &Context<'_>) -> Next {
-        match ctx.free.first() {
-            Some(process) => Next::Op(*process, self.op()),
-            None => Next::Pending { until: None },
-        }
-    }
-
-    fn observe(&mut self, event: &Event) {
-        if let Phase::Ok(ret) = &event.phase {
-            match (&event.op, ret) {
-                (Op::Read { .. }, Ret::Value(value)) => self.seen = value.clone(),
-                (Op::Write { value, .. }, _) | (Op::Cas { to: value, .. }, _) => {
-                    self.seen = value.clone();
-                }
-                _ => {}
-            }
-        }
+    fn observe(&mut self, _thread: u64, event: &Event) {
+        crate::values::note_value(&mut self.seen, event);
     }
 }

@@ -1,6 +1,6 @@
 //! The workloads by name: what each does, by which model it is judged, and what can be chosen.
 
-use crate::objects::{ObjectKind, Objects};
+use crate::objects::Objects;
 use crate::transactions::{Shape, Transactions, Write};
 use crate::{Bank, Ledger, Register, Transfers, Union, Workload, locks, queues, registers, values};
 use std::collections::BTreeMap;
@@ -255,16 +255,6 @@ impl Chosen {
         self.0.get(option).copied().unwrap_or(0)
     }
 
-    fn objects(
-        &self,
-        description: &Description,
-        model: String,
-        kind: ObjectKind,
-    ) -> Box<dyn Workload> {
-        let (ops, threads) = (self.of("ops-per-key"), self.of("threads-per-key"));
-        Box::new(Objects::new(description.name, model, kind, ops, threads))
-    }
-
     fn shape(&self) -> Shape {
         Shape {
             keys: self.of("keys"),
@@ -303,10 +293,10 @@ pub fn by_name(name: &str) -> Result<Box<dyn Workload>, UnknownWorkload> {
 }
 
 fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
-    let register = |register: Register| {
-        let register = register.ops_per_key(chosen.of("ops-per-key"));
-        Box::new(register.threads_per_key(chosen.of("threads-per-key")))
-    };
+    let (ops, threads) = (chosen.of("ops-per-key"), chosen.of("threads-per-key"));
+    let (accounts, balance) = (chosen.of("accounts"), chosen.of("balance"));
+    let register = |plain: Register| Box::new(plain.ops_per_key(ops).threads_per_key(threads));
+    let mut model = known.model.to_owned();
     let kind = match known.name {
         "ledger" => return Box::new(Ledger::default()),
         "register" => {
@@ -318,21 +308,17 @@ fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
             });
         }
         "cas-register" => return register(Register::mostly_cas()),
-        "bank" => return Box::new(Bank::new(chosen.of("accounts"), chosen.of("balance"))),
+        "bank" => return Box::new(Bank::new(accounts, balance)),
         "watch" => {
             let [resumes, removes] = ["resumes", "removes"].map(|name| chosen.of(name) as u32);
             return Box::new(crate::watch::Watch { resumes, removes });
         }
-        "transfers" => {
-            let (accounts, balance) = (chosen.of("accounts"), chosen.of("balance"));
-            return Box::new(Transfers::new(accounts, balance));
-        }
+        "transfers" => return Box::new(Transfers::new(accounts, balance)),
         "list-append" => return Box::new(Transactions::new(Write::Append, chosen.shape())),
         "rw-register" => return Box::new(Transactions::new(Write::Set, chosen.shape())),
         "semaphore" => {
-            let permits = chosen.of("permits");
-            let kind = locks::semaphore(permits as i64);
-            return chosen.objects(known, format!("semaphore={permits}"), kind);
+            model = format!("semaphore={}", chosen.of("permits"));
+            locks::semaphore(chosen.of("permits") as i64)
         }
         "key-value" => values::KEY_VALUE,
         "counter" => values::COUNTER,
@@ -354,5 +340,5 @@ fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
         "stack" => queues::STACK,
         other => unreachable!("{other} is in the table and is not made"),
     };
-    chosen.objects(known, known.model.to_owned(), kind)
+    Box::new(Objects::new(known.name, model, kind, ops, threads))
 }

@@ -8,7 +8,8 @@
 use crate::finale::until_ok;
 use crate::generator::Boxed;
 use crate::keys;
-use crate::{Context, Generator, Next, Workload, judges, seed};
+use crate::objects::{Object, endless};
+use crate::{Workload, judges, seed};
 use checker::{Checker, Key, Mop, Op, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -98,13 +99,13 @@ impl Workload for Transactions {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        Box::new(Mix {
+        endless(Box::new(Mix {
             write: self.write,
             shape: self.shape,
             rng: seed::stream(seed, self.write.name()),
             live: Vec::new(),
             used: Arc::clone(&self.used),
-        })
+        }))
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
@@ -168,17 +169,14 @@ impl Mix {
     }
 }
 
-impl Generator for Mix {
-    fn next(&mut self, ctx: &Context<'_>) -> Next {
-        let Some(process) = ctx.free.first() else {
-            return Next::Pending { until: None };
-        };
+impl Object for Mix {
+    fn op(&mut self, _thread: u64) -> Op {
         while (self.live.len() as u64) < self.shape.keys {
             let fresh = self.fresh_key();
             self.live.push(fresh);
         }
         let steps = self.rng.random_range(1..=self.shape.steps);
         let ops = (0..steps).map(|_| self.step()).collect();
-        Next::Op(*process, Op::Txn { ops })
+        Op::Txn { ops }
     }
 }

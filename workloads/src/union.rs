@@ -37,20 +37,13 @@ impl Workload for Union {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        let parts: Vec<(u32, Boxed)> = self
-            .parts
-            .iter()
-            .map(|(weight, part)| (*weight, part.generator(seed)))
-            .collect();
+        let parts = self.parts.iter();
+        let parts = parts.map(|(weight, part)| (*weight, part.generator(seed)));
         Box::new(Mix::new(parts, seed::stream(seed, "union")))
     }
 
     fn finale(&self, seed: u64) -> Boxed {
-        let parts: Vec<Boxed> = self
-            .parts
-            .iter()
-            .map(|(_, part)| part.finale(seed))
-            .collect();
+        let parts = self.parts.iter().map(|(_, part)| part.finale(seed));
         Box::new(Any::new(parts))
     }
 

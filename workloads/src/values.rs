@@ -5,95 +5,26 @@ use crate::objects::{Finale, Object, ObjectKind, Supply};
 use checker::{Event, Key, Op, Phase, Ret, Value};
 use rand::RngExt;
 
-pub(crate) const KEY_VALUE: ObjectKind = ObjectKind {
-    first_key: keys::KEY_VALUE,
-    width: 1,
-    make: |place| {
-        Box::new(KeyValue {
-            place,
-            seen: Value::Nil,
-        })
-    },
-    finale: Finale::Read(read_each),
-    one_by_one: false,
-};
+pub(crate) const KEY_VALUE: ObjectKind = ObjectKind::single(keys::KEY_VALUE, READ, |place| {
+    Box::new(KeyValue {
+        place,
+        seen: Value::Nil,
+    })
+});
+pub(crate) const COUNTER: ObjectKind =
+    ObjectKind::single(keys::COUNTER, READ, |place| counter(place, -2, 5));
+pub(crate) const COUNTER_BOUNDS: ObjectKind =
+    ObjectKind::single(keys::COUNTER_BOUNDS, READ, |place| counter(place, 1, 5));
+pub(crate) const MONOTONIC: ObjectKind =
+    ObjectKind::single(keys::MONOTONIC, READ, |place| counter(place, 1, 1));
+pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |place| set(place, true));
+pub(crate) const SET_FULL: ObjectKind =
+    ObjectKind::single(keys::SET_FULL, LIST, |place| set(place, false));
+pub(crate) const LOG: ObjectKind = ObjectKind::single(keys::LOG, LIST, log);
+pub(crate) const UNIQUE_IDS: ObjectKind = ObjectKind::single(keys::UNIQUE_IDS, Finale::None, ids);
 
-pub(crate) const COUNTER: ObjectKind = ObjectKind {
-    first_key: keys::COUNTER,
-    width: 1,
-    make: |place| {
-        Box::new(Counter {
-            place,
-            amounts: [-2, 5],
-        })
-    },
-    finale: Finale::Read(read_each),
-    one_by_one: false,
-};
-
-pub(crate) const COUNTER_BOUNDS: ObjectKind = ObjectKind {
-    first_key: keys::COUNTER_BOUNDS,
-    make: |place| {
-        Box::new(Counter {
-            place,
-            amounts: [1, 5],
-        })
-    },
-    ..COUNTER
-};
-
-pub(crate) const MONOTONIC: ObjectKind = ObjectKind {
-    first_key: keys::MONOTONIC,
-    make: |place| {
-        Box::new(Counter {
-            place,
-            amounts: [1, 1],
-        })
-    },
-    ..COUNTER
-};
-
-pub(crate) const SET: ObjectKind = ObjectKind {
-    first_key: keys::SET,
-    width: 1,
-    make: |place| {
-        Box::new(Set {
-            place,
-            removes: true,
-            added: Vec::new(),
-        })
-    },
-    finale: Finale::Read(list_each),
-    one_by_one: false,
-};
-
-pub(crate) const SET_FULL: ObjectKind = ObjectKind {
-    first_key: keys::SET_FULL,
-    make: |place| {
-        Box::new(Set {
-            place,
-            removes: false,
-            added: Vec::new(),
-        })
-    },
-    ..SET
-};
-
-pub(crate) const LOG: ObjectKind = ObjectKind {
-    first_key: keys::LOG,
-    width: 1,
-    make: |place| Box::new(Log(place)),
-    finale: Finale::Read(list_each),
-    one_by_one: false,
-};
-
-pub(crate) const UNIQUE_IDS: ObjectKind = ObjectKind {
-    first_key: keys::UNIQUE_IDS,
-    width: 1,
-    make: |place| Box::new(Ids(place)),
-    finale: Finale::None,
-    one_by_one: false,
-};
+pub(crate) const READ: Finale = Finale::Read(read_each);
+const LIST: Finale = Finale::Read(list_each);
 
 fn read_each(keys: &[Key]) -> Vec<Op> {
     let read = |key: &Key| Op::Read { key: key.clone() };
@@ -138,88 +69,65 @@ impl Object for KeyValue {
     }
 
     fn observe(&mut self, _thread: u64, event: &Event) {
-        if let Phase::Ok(ret) = &event.phase {
-            match (&event.op, ret) {
-                (Op::Read { .. }, Ret::Value(value)) => self.seen = value.clone(),
-                (Op::Write { value, .. }, _) | (Op::Cas { to: value, .. }, _) => {
-                    self.seen = value.clone();
-                }
-                (Op::Delete { .. }, _) => self.seen = Value::Nil,
-                _ => {}
-            }
-        }
+        note_value(&mut self.seen, event);
     }
 }
 
-/// Additions and reads of a number.
-struct Counter {
-    place: Supply,
-    /// The least and the greatest that is added; never 0.
-    amounts: [i64; 2],
+/// Keeps what a register was last seen to hold.
+pub(crate) fn note_value(seen: &mut Value, event: &Event) {
+    *seen = match (&event.op, &event.phase) {
+        (Op::Read { .. }, Phase::Ok(Ret::Value(value)))
+        | (Op::Write { value, .. } | Op::Cas { to: value, .. }, Phase::Ok(_)) => value.clone(),
+        (Op::Delete { .. }, Phase::Ok(_)) => Value::Nil,
+        _ => return,
+    };
 }
 
-impl Object for Counter {
-    fn op(&mut self, _thread: u64) -> Op {
-        let key = self.place.key();
-        let [least, greatest] = self.amounts;
-        match self.place.rng.random_bool(0.5) {
-            true => Op::Read { key },
-            false => Op::Add {
-                key,
-                value: match self.place.rng.random_range(least..=greatest) {
-                    0 => 1,
-                    amount => amount,
-                },
-            },
+/// Additions and reads of a number; 0 is never added.
+fn counter(mut place: Supply, least: i64, greatest: i64) -> Box<dyn Object> {
+    Box::new(move |_| {
+        let key = place.key();
+        if place.rng.random_bool(0.5) {
+            return Op::Read { key };
         }
-    }
+        let value = match place.rng.random_range(least..=greatest) {
+            0 => 1,
+            amount => amount,
+        };
+        Op::Add { key, value }
+    })
 }
 
 /// Additions of new elements, removals where they are wanted, and reads of all.
-struct Set {
-    place: Supply,
-    removes: bool,
-    added: Vec<i64>,
-}
-
-impl Object for Set {
-    fn op(&mut self, _thread: u64) -> Op {
-        let key = self.place.key();
-        let draw = self.place.rng.random_range(0..10);
+fn set(mut place: Supply, removes: bool) -> Box<dyn Object> {
+    let mut added = Vec::new();
+    Box::new(move |_| {
+        let key = place.key();
+        let draw = place.rng.random_range(0..10);
         if draw < 3 {
             return Op::List { key };
         }
-        if draw < 5 && self.removes && !self.added.is_empty() {
-            let at = self.place.rng.random_range(0..self.added.len());
-            let value = self.added.swap_remove(at);
+        if draw < 5 && removes && !added.is_empty() {
+            let value = added.swap_remove(place.rng.random_range(0..added.len()));
             return Op::Remove { key, value };
         }
-        let value = self.place.fresh();
-        self.added.push(value);
+        let value = place.fresh();
+        added.push(value);
         Op::Add { key, value }
-    }
+    })
 }
 
 /// Appends of new numbers, and reads of the whole list.
-struct Log(Supply);
-
-impl Object for Log {
-    fn op(&mut self, _thread: u64) -> Op {
-        let key = self.0.key();
-        match self.0.rng.random_ratio(1, 3) {
-            true => Op::List { key },
-            false => Op::Append {
-                key,
-                value: self.0.fresh(),
-            },
-        }
-    }
+fn log(mut place: Supply) -> Box<dyn Object> {
+    Box::new(move |_| match place.rng.random_ratio(1, 3) {
+        true => Op::List { key: place.key() },
+        false => Op::Append {
+            key: place.key(),
+            value: place.fresh(),
+        },
+    })
 }
 
-struct Ids(Supply);
-
-impl Object for Ids {
-    fn op(&mut self, _thread: u64) -> Op {
-        Op::Generate { key: self.0.key() }
-    }
+fn ids(place: Supply) -> Box<dyn Object> {
+    Box::new(move |_| Op::Generate { key: place.key() })
 }

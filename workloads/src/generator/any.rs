@@ -34,16 +34,11 @@ impl Generator for Any {
                     self.first = at + 1;
                     return Next::Op(process, op);
                 }
-                Next::Pending { until } => {
-                    pending = Some(pending.map_or(until, |other| earlier(other, until)));
-                }
+                Next::Pending { until } => pending = Some(earlier(pending.flatten(), until)),
                 Next::Done => {}
             }
         }
-        match pending {
-            Some(until) => Next::Pending { until },
-            None => Next::Done,
-        }
+        pending.map_or(Next::Done, |until| Next::Pending { until })
     }
 
     fn observe(&mut self, event: &Event) {

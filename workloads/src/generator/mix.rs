@@ -28,13 +28,8 @@ impl Mix {
     }
 
     fn choose(&mut self) -> usize {
-        let live = |(weight, part): &(u32, Option<Boxed>)| {
-            if part.is_some() {
-                u64::from(*weight)
-            } else {
-                0
-            }
-        };
+        let live =
+            |(weight, part): &(u32, Option<Boxed>)| part.as_ref().map_or(0, |_| u64::from(*weight));
         let total: u64 = self.parts.iter().map(live).sum();
         if total == 0 {
             return 0;
@@ -73,18 +68,13 @@ impl Generator for Mix {
                     self.owners.claim(process, at);
                     return Next::Op(process, op);
                 }
-                Next::Pending { until } => {
-                    pending = Some(pending.map_or(until, |other| earlier(other, until)));
-                }
+                Next::Pending { until } => pending = Some(earlier(pending.flatten(), until)),
                 // Kept until its last operation has completed: it may want to know.
                 Next::Done if self.owners.0.values().any(|owner| *owner == at) => {}
                 Next::Done => self.parts[at].1 = None,
             }
         }
-        match pending {
-            Some(until) => Next::Pending { until },
-            None => Next::Done,
-        }
+        pending.map_or(Next::Done, |until| Next::Pending { until })
     }
 
     fn observe(&mut self, event: &Event) {

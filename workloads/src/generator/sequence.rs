@@ -1,7 +1,7 @@
 //! Operations one after the other, given as a list or by a function.
 
 use crate::{Context, Generator, Next};
-use checker::{Event, Op, ProcessId};
+use checker::{Op, ProcessId};
 
 /// Gives each operation once, in order, to whichever process is free. A process need not wait for the
 /// others: for that, see [`Phases`](super::Phases).
@@ -34,16 +34,8 @@ impl Generator for Sequence {
         if self.ops.len() == 0 {
             return Next::Done;
         }
-        let Some(process) = ctx.free.first() else {
-            return Next::Pending { until: None };
-        };
-        match self.ops.next() {
-            Some(op) => Next::Op(*process, op),
-            None => Next::Done,
-        }
+        ctx.offer(|_| self.ops.next().expect("one is left"))
     }
-
-    fn observe(&mut self, _event: &Event) {}
 }
 
 impl<F: FnMut(u64, ProcessId) -> Op + Send> Endless<F> {
@@ -55,9 +47,6 @@ impl<F: FnMut(u64, ProcessId) -> Op + Send> Endless<F> {
 
 impl<F: FnMut(u64, ProcessId) -> Op + Send> Generator for Endless<F> {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
-        match ctx.free.first() {
-            Some(process) => Next::Op(*process, (self.make)(ctx.time, *process)),
-            None => Next::Pending { until: None },
-        }
+        ctx.offer(|process| (self.make)(ctx.time, process))
     }
 }
