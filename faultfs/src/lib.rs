@@ -8,7 +8,7 @@
 //!
 //! | module | what it is |
 //! |---|---|
-//! | `serve` | the answers to the kernel's requests |
+//! | `serve` | what is done to files, and the kernel's `requests` for it |
 //! | `tree` | which file is meant |
 //! | `unsynced` | what would be lost of a file |
 //! | `corrupt` | bits turned over, and back |

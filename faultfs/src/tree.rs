@@ -42,77 +42,63 @@ impl Tree {
 
     /// The number of a file that was found under this name.
     pub fn found(&mut self, folder: u64, name: &OsStr, inode: u64) -> u64 {
-        let place = (folder, name.to_owned());
-        let known = self.numbers.get(&inode).copied();
-        let number = known.unwrap_or_else(|| {
+        let number = *self.numbers.entry(inode).or_insert_with(|| {
             self.next += 1;
-            self.numbers.insert(inode, self.next - 1);
             self.next - 1
         });
-        if self.names.get(&place) != Some(&number) {
+        if self.named((folder, name)) != Some(number) {
             self.removed(folder, name);
-            self.names.insert(place.clone(), number);
-            let file = self.files.entry(number).or_default();
-            file.inode = inode;
-            file.names.push(place);
+            self.files.entry(number).or_default().inode = inode;
+            self.give_name(number, (folder, name));
         }
         number
     }
 
     /// The name stands for nothing any more.
     pub fn removed(&mut self, folder: u64, name: &OsStr) {
-        let place = (folder, name.to_owned());
-        let Some(number) = self.names.remove(&place) else {
-            return;
-        };
-        if let Some(file) = self.files.get_mut(&number) {
-            file.names.retain(|known| *known != place);
-            if file.names.is_empty() {
-                // Another file may get the same inode.
-                self.numbers.remove(&file.inode);
-            }
+        if let Some(number) = self.take_name((folder, name))
+            && let Some(file) = self.files.get(&number)
+            && file.names.is_empty()
+        {
+            // Another file may get the same inode.
+            self.numbers.remove(&file.inode);
         }
     }
 
     /// What had a name has another one.
     pub fn renamed(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) {
-        let Some(number) = self.names.get(&(from.0, from.1.to_owned())).copied() else {
-            self.removed(to.0, to.1);
-            return;
-        };
-        let place = (to.0, to.1.to_owned());
         // Two names of one file: renaming one to the other changes nothing.
-        if self.names.get(&place) == Some(&number) {
-            return;
-        }
-        self.removed(to.0, to.1);
-        let old = (from.0, from.1.to_owned());
-        self.names.remove(&old);
-        self.names.insert(place.clone(), number);
-        if let Some(file) = self.files.get_mut(&number) {
-            file.names.retain(|known| *known != old);
-            file.names.push(place);
+        if self.named(from) != self.named(to) {
+            self.removed(to.0, to.1);
+            self.exchanged(from, to);
         }
     }
 
     /// Two names stand for what the other one stood for.
     pub fn exchanged(&mut self, one: (u64, &OsStr), other: (u64, &OsStr)) {
-        let places = [one, other].map(|(folder, name)| (folder, name.to_owned()));
-        let numbers = [0, 1].map(|i| self.names.get(&places[i]).copied());
-        for (place, number) in places.iter().zip(numbers) {
-            if let Some(file) = number.and_then(|number| self.files.get_mut(&number)) {
-                file.names.retain(|known| known != place);
-            }
-            self.names.remove(place);
-        }
-        for (place, number) in places.into_iter().rev().zip(numbers) {
-            if let Some((number, file)) =
-                number.and_then(|number| Some((number, self.files.get_mut(&number)?)))
-            {
-                file.names.push(place.clone());
-                self.names.insert(place, number);
+        for (number, name) in [(self.take_name(one), other), (self.take_name(other), one)] {
+            if let Some(number) = number {
+                self.give_name(number, name);
             }
         }
+    }
+
+    fn named(&self, (folder, name): (u64, &OsStr)) -> Option<u64> {
+        self.names.get(&(folder, name.to_owned())).copied()
+    }
+
+    /// Returns the file that had it.
+    fn take_name(&mut self, (folder, name): (u64, &OsStr)) -> Option<u64> {
+        let (place, number) = self.names.remove_entry(&(folder, name.to_owned()))?;
+        let file = self.files.get_mut(&number)?;
+        file.names.retain(|known| *known != place);
+        Some(number)
+    }
+
+    fn give_name(&mut self, number: u64, (folder, name): (u64, &OsStr)) {
+        self.names.insert((folder, name.to_owned()), number);
+        let file = self.files.entry(number).or_default();
+        file.names.push((folder, name.to_owned()));
     }
 
     /// The kernel won't ask for it by this number again, unless it finds its name first.
