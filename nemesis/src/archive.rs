@@ -4,22 +4,20 @@
 //! Proof: a file that is written and synced there meets the same. Servers must go on as if nothing had happened. Afterwards it
 //! works again, and the leader says that the archive is near. What is lost besides is proved as of `lose-everything`.
 
-use crate::deck::{self, Always};
+use crate::deck::{self, Deck};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end, servers_live};
 use crate::disks::{order, prove};
 use crate::lose_everything::LoseEverything;
-use crate::names::names;
+use crate::names::named;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::disk::{Disk, Trouble};
-use tokio::time::Instant;
 
 /// What each read and sync of a slow archive takes more.
 const LONGER: Duration = Duration::from_millis(50);
@@ -41,7 +39,8 @@ pub static DEFINITION: Definition = Definition {
     overhead_ms: 2_000,
     // All servers use one archive.
     targets: Targets::Own(|_, seed| {
-        deck::of_ways(seed, "archive", &Mishap::ALL, Always(Target::All))
+        let mut mishaps = Deck::new(seed, "archive", Mishap::ALL.to_vec());
+        deck::by(move |_| (mishaps.draw().map(Into::into), Target::All))
     }),
     traits: |fault| match fault.way::<Mishap>().unwrap_or_default().loses_everything() {
         true => FaultTraits {
@@ -53,32 +52,23 @@ pub static DEFINITION: Definition = Definition {
     create: |fault| Box::new(Archive::new(fault.way().unwrap_or_default())),
 };
 
-/// What becomes of the archive, and of everything else.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Mishap {
-    /// What is read there or written fails.
-    #[default]
-    Unreachable,
-    /// It takes nothing more.
-    Full,
-    /// It takes its time.
-    Slow,
-    /// It can't be reached for two seconds when everything is lost, and can again afterwards.
-    LostWhileUnreachable,
-    /// It is slow when everything is lost, and stays so while that comes back.
-    LostWhileSlow,
+named! {
+    /// What becomes of the archive, and of everything else.
+    #[derive(Default)]
+    pub enum Mishap {
+        /// What is read there or written fails.
+        #[default]
+        Unreachable = "unreachable",
+        /// It takes nothing more.
+        Full = "full",
+        /// It takes its time.
+        Slow = "slow",
+        /// It can't be reached for two seconds when everything is lost, and can again afterwards.
+        LostWhileUnreachable = "lost-while-unreachable",
+        /// It is slow when everything is lost, and stays so while that comes back.
+        LostWhileSlow = "lost-while-slow",
+    }
 }
-
-names!(Mishap {
-    Unreachable => "unreachable",
-    Full => "full",
-    Slow => "slow",
-    LostWhileUnreachable => "lost-while-unreachable",
-    LostWhileSlow => "lost-while-slow",
-});
 
 impl Mishap {
     fn trouble(self) -> Trouble {
@@ -183,8 +173,7 @@ impl Nemesis for Archive {
 
 /// Waits until a server says that there is an archive, which lacks no more than this; how much it is.
 pub(crate) async fn comes_near(ctx: &Context, most_ms: u64) -> Result<u64> {
-    let end = Instant::now() + COMES_WITHIN;
-    loop {
+    let look = || async {
         let mut least = None;
         for node in ctx.env.nodes() {
             // Others may be up.
@@ -193,17 +182,11 @@ pub(crate) async fn comes_near(ctx: &Context, most_ms: u64) -> Result<u64> {
             let lag = status.and_then(|status| status.archive_lag_ms);
             least = lag.into_iter().chain(least).min();
         }
-        match least {
+        Err(Error::Failed(match least {
             Some(lag_ms) if lag_ms <= most_ms => return Ok(lag_ms),
-            _ if Instant::now() < end => tokio::time::sleep(LOOK_EVERY).await,
-            Some(lag_ms) => {
-                let text = format!("the archive stays {lag_ms} ms behind");
-                return Err(Error::Failed(text));
-            }
-            None => {
-                let text = "no server says that anything was archived";
-                return Err(Error::Failed(text.into()));
-            }
-        }
-    }
+            Some(lag_ms) => format!("the archive stays {lag_ms} ms behind"),
+            None => "no server says that anything was archived".into(),
+        }))
+    };
+    crate::until(COMES_WITHIN, LOOK_EVERY, look).await
 }

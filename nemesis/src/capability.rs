@@ -75,32 +75,22 @@ pub fn available(
     place: &Surroundings,
     system: &dyn System,
 ) -> (Vec<Kind>, Vec<String>) {
-    let mut missing = Vec::new();
-    let had = kinds
-        .iter()
-        .filter(|kind| match why_not(**kind, place, system) {
-            None => true,
-            Some(reason) => {
-                missing.push(format!("{kind}: {reason}"));
-                false
-            }
-        });
-    (had.copied().collect(), missing)
+    let (mut had, mut missing) = (Vec::new(), Vec::new());
+    for kind in kinds {
+        match why_not(*kind, place, system) {
+            None => had.push(*kind),
+            Some(reason) => missing.push(format!("{kind}: {reason}")),
+        }
+    }
+    (had, missing)
 }
 
 /// The same of a place that need not exist yet.
 pub fn check_at(kinds: &[Kind], place: &Surroundings, system: &dyn System) -> Result<()> {
-    let mut refused = Vec::new();
-    for kind in kinds {
-        if let Some(reason) = why_not(*kind, place, system) {
-            refused.push(format!("fault `{kind}` can't be had: {reason}"));
-        }
-    }
-    if refused.is_empty() {
-        Ok(())
-    } else {
-        Err(Error::Refused(refused.join("\n")))
-    }
+    Error::refuse_all(kinds.iter().filter_map(|kind| {
+        let reason = why_not(*kind, place, system)?;
+        Some(format!("fault `{kind}` can't be had: {reason}"))
+    }))
 }
 
 /// An error if a fault of a schedule asks for more of the system than its kind does, and can't have it.

@@ -4,17 +4,14 @@
 //! Proof: requests were given the wrong time.
 
 use crate::clock::{Jump, TURN};
-use crate::deck::{self, Deck};
+use crate::deck::{self};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use std::time::Duration;
 use systems::client_clocks::{ClientClocks, Skew};
 use testbed::NodeId;
-use tokio::time::{Instant, sleep};
 
 const ASKED_WITHIN: Duration = Duration::from_secs(15);
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
@@ -27,14 +24,7 @@ pub static DEFINITION: Definition = Definition {
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
-    targets: Targets::Own(|_, seed| {
-        deck::of_ways(
-            seed,
-            "client-clock",
-            &Jump::ALL,
-            Deck::new(seed, "client-clock/targets", vec![Target::One]),
-        )
-    }),
+    targets: Targets::Own(|_, seed| deck::of_ways(seed, "client-clock", Jump::ALL, &[Target::One])),
     traits: |_| servers_live(FaultColor::Blue),
     create: |fault| {
         Box::new(ClientClock {
@@ -78,10 +68,6 @@ impl Nemesis for ClientClock {
         Kind::ClientClock
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim::at_serving(fault.target.resolve(view, stream)?, view))
-    }
-
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let skew = Skew {
@@ -92,19 +78,17 @@ impl Nemesis for ClientClock {
         self.set
             .iter()
             .for_each(|node| clocks.set_wrong(node, skew));
-        let (at, end) = (ctx.clock.now(), Instant::now() + ASKED_WITHIN);
-        while let Some(idle) = self
-            .set
-            .iter()
-            .find(|node| clocks.wrong_readings(node) == 0)
-        {
-            if Instant::now() >= end {
-                return Err(Error::NoEffect(format!(
+        let at = ctx.clock.now();
+        let is_idle = |node: &&NodeId| clocks.wrong_readings(node) == 0;
+        let all_asked = || async {
+            match aim.nodes.iter().find(is_idle) {
+                None => Ok(()),
+                Some(idle) => Err(Error::NoEffect(format!(
                     "no client of {idle} sent a request in {ASKED_WITHIN:?}"
-                )));
+                ))),
             }
-            sleep(LOOK_PAUSE).await;
-        }
+        };
+        crate::until(ASKED_WITHIN, LOOK_PAUSE, all_asked).await?;
         Ok(self.effect(at, clocks))
     }
 

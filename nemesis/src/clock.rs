@@ -4,16 +4,13 @@
 //! Proof: the clock's offset to the controller's has changed by as much as it was to; afterwards it is what it was. Where a
 //! time service would set it right meanwhile, the fault is refused.
 
-use crate::deck::{self, Deck};
+use crate::deck::{self};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
-use crate::names::names;
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::names::named;
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -36,36 +33,26 @@ pub static DEFINITION: Definition = Definition {
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
-        let targets = vec![Target::Leader, Target::Follower, Target::Minority];
-        let targets = Deck::new(seed, "clock/targets", targets);
-        deck::of_ways(seed, "clock", &Jump::ALL, targets)
+        let targets = [Target::Leader, Target::Follower, Target::Minority];
+        deck::of_ways(seed, "clock", Jump::ALL, &targets)
     }),
     traits: |_| servers_live(FaultColor::Blue),
     create: |fault| Box::new(Clocks::new(fault.way().unwrap_or_default())),
 };
 
-/// How wrong a clock is.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Jump {
-    #[default]
-    MinuteAhead,
-    MinuteBehind,
-    HalfSecondAhead,
-    HalfSecondBehind,
-    /// Two seconds ahead and right again, in turns.
-    BackAndForth,
+named! {
+    /// How wrong a clock is.
+    #[derive(Default)]
+    pub enum Jump {
+        #[default]
+        MinuteAhead = "minute-ahead",
+        MinuteBehind = "minute-behind",
+        HalfSecondAhead = "half-second-ahead",
+        HalfSecondBehind = "half-second-behind",
+        /// Two seconds ahead and right again, in turns.
+        BackAndForth = "back-and-forth",
+    }
 }
-
-names!(Jump {
-    MinuteAhead => "minute-ahead",
-    MinuteBehind => "minute-behind",
-    HalfSecondAhead => "half-second-ahead",
-    HalfSecondBehind => "half-second-behind",
-    BackAndForth => "back-and-forth",
-});
 
 impl Jump {
     pub(crate) fn ahead_ms(self) -> i64 {
@@ -97,16 +84,22 @@ impl Clocks {
             over: Arc::default(),
         }
     }
+
+    async fn set_all(&self, ctx: &Context, ahead_ms: i64) -> Result<Effect> {
+        let setting = self.set.iter().map(|(id, before)| async move {
+            let node = ctx.node(id)?;
+            node.set_clock(ahead_ms).await?;
+            shown(node.as_ref(), before, ahead_ms).await
+        });
+        let proof = try_join_all(setting).await?.into_iter().collect();
+        Ok(Effect::now(ctx, proof))
+    }
 }
 
 #[async_trait]
 impl Nemesis for Clocks {
     fn kind(&self) -> Kind {
         Kind::Clock
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim::at_serving(fault.target.resolve(view, stream)?, view))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
@@ -119,34 +112,23 @@ impl Nemesis for Clocks {
         });
         self.set = try_join_all(asking).await?;
         let ahead_ms = self.jump.ahead_ms();
-        let setting = self.set.iter().map(|(id, before)| async move {
-            let node = ctx.node(id)?;
-            node.set_clock(ahead_ms).await?;
-            shown(node.as_ref(), before, ahead_ms).await
-        });
-        let proof = try_join_all(setting).await?.into_iter().collect();
-        let at = ctx.clock.now();
+        let effect = self.set_all(ctx, ahead_ms).await?;
         if self.jump == Jump::BackAndForth {
             for (id, _) in &self.set {
                 self.turns
                     .spawn(turns(ctx.node(id)?, ahead_ms, self.over.clone()));
             }
         }
-        Ok(Effect { at, proof })
+        Ok(effect)
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         // To its end, so that no clock is set wrong after it was set right.
         self.over.store(true, Relaxed);
         while self.turns.join_next().await.is_some() {}
-        let setting = self.set.iter().map(|(id, before)| async move {
-            let node = ctx.node(id)?;
-            node.set_clock(0).await?;
-            shown(node.as_ref(), before, 0).await
-        });
-        let proof = try_join_all(setting).await?.into_iter().collect();
+        let effect = self.set_all(ctx, 0).await?;
         self.set.clear();
-        Ok(Effect::now(ctx, proof))
+        Ok(effect)
     }
 }
 

@@ -92,12 +92,26 @@ impl Context {
         self.system.servers()?.processes().get(id)
     }
 
-    /// Whether the server of a node was started and has not ended.
-    pub(crate) async fn runs(&self, id: &NodeId) -> Result<bool> {
-        Ok(match self.process(id) {
-            None => false,
-            Some(process) => self.node(id)?.state(&process).await? != ProcessState::Gone,
-        })
+    /// The server of a node, if it was started and has not ended.
+    pub(crate) async fn running(&self, id: &NodeId) -> Result<Option<Process>> {
+        let Some(process) = self.process(id) else {
+            return Ok(None);
+        };
+        let state = self.node(id)?.state(&process).await?;
+        Ok((state != ProcessState::Gone).then_some(process))
+    }
+
+    /// The same, or else one that is started now.
+    pub(crate) async fn running_or_started(&self, id: &NodeId) -> Result<Process> {
+        if let Some(process) = self.running(id).await? {
+            return Ok(process);
+        }
+        self.forget(id);
+        self.start_server(id).await
+    }
+
+    pub(crate) fn node_ids(&self) -> Vec<NodeId> {
+        Vec::from_iter(self.env.nodes().iter().map(|node| node.id().clone()))
     }
 
     /// To be told when a server was ended.

@@ -6,7 +6,7 @@
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
 use crate::kill::{self, Kill};
-use crate::names::names;
+use crate::names::named;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View, disks,
     proof_of, servers,
@@ -14,7 +14,6 @@ use crate::{
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::join_all;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
@@ -26,8 +25,6 @@ use wildmatch::WildMatch;
 const PLACES: u64 = 5;
 /// How long a server may take to find them after its first answer.
 const READING: Duration = Duration::from_secs(1);
-/// Where the aim says what they are drawn from.
-const SEED: &str = "seed";
 
 pub static DEFINITION: Definition = Definition {
     name: "corrupt",
@@ -49,18 +46,13 @@ pub static DEFINITION: Definition = Definition {
     },
 };
 
-/// What becomes of the wrong bits of a server that runs with them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Bits {
-    TurnBack,
-    Stay,
+named! {
+    /// What becomes of the wrong bits of a server that runs with them.
+    pub enum Bits {
+        TurnBack = "turn-back",
+        Stay = "stay",
+    }
 }
-
-names!(Bits {
-    TurnBack => "turn-back",
-    Stay => "stay",
-});
 
 #[derive(Default)]
 pub struct Corrupt {
@@ -92,18 +84,15 @@ impl Nemesis for Corrupt {
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        let mut aim = servers::aim_at(fault.target.resolve(view, stream)?, view);
-        aim.shape.insert(SEED.into(), json!(stream.below(1 << 32)));
-        Ok(aim)
+        Ok(self.kill.aim(fault, view, stream)?.seeded(stream))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         self.hit.clone_from(&aim.nodes);
         let mut effect = self.kill.inject(ctx, aim).await?;
-        let seed = aim.shape.get(SEED).and_then(serde_json::Value::as_u64);
         for (i, node) in aim.nodes.iter().enumerate() {
             let disk = disks::of(ctx, node)?;
-            let seed = seed.unwrap_or_default() + i as u64;
+            let seed = aim.seed() + i as u64;
             let pattern = WildMatch::new(&format!("*/{}", self.files.as_deref().unwrap_or("*")));
             let among = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
             let bits = self.bits.unwrap_or(PLACES) as usize;
@@ -175,10 +164,7 @@ impl Nemesis for Corrupt {
 
 /// Sees to it that the server of a repaired disk runs and answers. How that went, in words.
 async fn bring_back(ctx: &Context, node: &NodeId) -> Result<String> {
-    let server = match ctx.runs(node).await? {
-        true => ctx.server(node)?,
-        false => ctx.start_server(node).await?,
-    };
+    let server = ctx.running_or_started(node).await?;
     let waited = servers::answer(ctx, node).await?.as_millis();
     Ok(format!("process {} answered after {waited} ms", server.pid))
 }
@@ -190,7 +176,7 @@ impl Corrupt {
             tokio::time::sleep(READING).await;
         }
         for (node, _) in &self.turned {
-            if !ctx.runs(node).await? {
+            if ctx.running(node).await?.is_none() {
                 return Ok(Some(node.clone()));
             }
         }

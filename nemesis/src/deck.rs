@@ -46,46 +46,36 @@ impl Draw for Deck<Target> {
     }
 }
 
-/// The same each time, whatever was asked for.
-pub(crate) struct Always(pub Target);
-
-impl Draw for Always {
-    fn draw(&mut self, _asked: Option<&Target>) -> (Option<Variant>, Target) {
-        (None, self.0.clone())
-    }
+/// Draws by a function of the target that was asked for.
+pub(crate) fn by(
+    draw: impl FnMut(Option<&Target>) -> (Option<Variant>, Target) + Send + 'static,
+) -> Box<dyn Draw> {
+    Box::new(draw)
 }
 
-/// Every way of a kind of fault in turn, and whom it hits.
-struct Ways<W> {
-    ways: Deck<W>,
-    targets: Box<dyn Draw>,
-}
-
-impl<W: Clone + Into<Variant> + Send> Draw for Ways<W> {
+impl<F: FnMut(Option<&Target>) -> (Option<Variant>, Target) + Send> Draw for F {
     fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target) {
-        let way = self.ways.draw().map(W::into);
-        (way, self.targets.draw(asked).1)
+        self(asked)
     }
 }
 
-/// A deck of ways that is shuffled under this name, and whom they hit.
-pub(crate) fn of_ways<W: Clone + Into<Variant> + Send + 'static>(
+/// Every way of a kind of fault in turn, and whom it hits, from decks that are shuffled under this name.
+pub(crate) fn of_ways(
     seed: u64,
     name: &str,
-    ways: &[W],
-    targets: impl Draw + 'static,
+    ways: impl IntoIterator<Item: Into<Variant>>,
+    targets: &[Target],
 ) -> Box<dyn Draw> {
-    Box::new(Ways {
-        ways: Deck::new(seed, name, ways.to_vec()),
-        targets: Box::new(targets),
-    })
+    let mut ways = Deck::new(seed, name, ways.into_iter().map(Into::into).collect());
+    let mut targets = Deck::new(seed, &format!("{name}/targets"), targets.to_vec());
+    by(move |asked| (ways.draw(), Draw::draw(&mut targets, asked).1))
 }
 
 /// What the faults of this kind are drawn from.
 pub(crate) fn of(kind: Kind, schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     let Definition { name, targets, .. } = kind.definition();
     match targets {
-        Targets::Always(target) => Box::new(Always(target.clone())),
+        Targets::Always(target) => by(|_| (None, target.clone())),
         Targets::Any(roles) => {
             let possible = roles
                 .iter()

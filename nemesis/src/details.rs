@@ -48,48 +48,29 @@ impl PlannedFault {
         let isolates = kind == Kind::Partition && matches!(self.way(), None | Some(Shape::One));
         let of_links = isolates || matches!(kind, Kind::Hold | Kind::SlowLink);
         let tears = kind == Kind::PowerLoss && self.variant.is_some();
-        let misplaced = |field: &str, is_wrong: bool, of: &str| {
-            is_wrong.then(|| format!("`{field}` is for {of}"))
-        };
-        misplaced(
-            "peers",
-            details.peers.is_some() && !of_links,
-            "hold, slow-link and the partition `one`",
-        )
-        .or(misplaced(
-            "files",
-            details.files.is_some() && kind != Kind::Corrupt,
-            "corrupt",
-        ))
-        .or(misplaced(
-            "bits",
-            details.bits.is_some() && kind != Kind::Corrupt,
-            "corrupt",
-        ))
-        .or(misplaced(
-            "delay_ms",
-            details.delay_ms.is_some() && kind != Kind::DiskSlow,
-            "disk-slow",
-        ))
-        .or(misplaced(
-            "task",
-            details.task.is_some() && kind != Kind::Maintenance,
-            "maintenance",
-        ))
-        .or(misplaced(
-            "piece",
-            details.piece.is_some() && !tears,
-            "the variants of power-loss",
-        ))
-        .or(outside("bits", details.bits, 1, 1_000))
-        .or(outside("delay_ms", details.delay_ms, 10, 10_000))
-        .or_else(|| {
-            let piece = details.piece.filter(|piece| ![512, 4096].contains(piece))?;
-            Some(format!(
-                "piece: {piece} is neither 512 (a sector) nor 4096 (a page)"
-            ))
-        })
-        .or_else(|| details.when.as_ref()?.why_not())
+        let fields = serde_json::json!(details);
+        let owners = [
+            ("peers", of_links, "hold, slow-link and the partition `one`"),
+            ("files", kind == Kind::Corrupt, "corrupt"),
+            ("bits", kind == Kind::Corrupt, "corrupt"),
+            ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
+            ("task", kind == Kind::Maintenance, "maintenance"),
+            ("piece", tears, "the variants of power-loss"),
+        ];
+        for (field, is_owner, owner) in owners {
+            if fields.get(field).is_some() && !is_owner {
+                return Some(format!("`{field}` is for {owner}"));
+            }
+        }
+        outside("bits", details.bits, 1, 1_000)
+            .or(outside("delay_ms", details.delay_ms, 10, 10_000))
+            .or_else(|| {
+                let piece = details.piece.filter(|piece| ![512, 4096].contains(piece))?;
+                Some(format!(
+                    "piece: {piece} is neither 512 (a sector) nor 4096 (a page)"
+                ))
+            })
+            .or_else(|| details.when.as_ref()?.why_not())
     }
 }
 

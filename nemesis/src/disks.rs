@@ -5,10 +5,8 @@
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::kill::restart;
-use crate::servers::{self, Servers, answer};
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::servers::{Servers, answer};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultTraits;
 use futures::future::{join_all, try_join_all};
@@ -136,14 +134,6 @@ impl Nemesis for DiskTrouble {
 
     fn waits(&self) -> u32 {
         2
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        let nodes = fault.target.resolve(view, stream)?;
-        Ok(match fault.traits().ends_servers {
-            true => servers::aim_at(nodes, view),
-            false => Aim::at_serving(nodes, view),
-        })
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {

@@ -9,19 +9,10 @@ impl Plan {
     /// An error with a line for every fault that could never happen as it is planned: whom it names, when it comes, and
     /// what it needs.
     pub fn check(&self) -> Result<()> {
-        let refused: Vec<String> = self
-            .faults
-            .iter()
-            .enumerate()
-            .filter_map(|(at, fault)| {
-                let reason = self.why_not(fault).or_else(|| self.clash(at))?;
-                Some(format!("fault {} ({}): {reason}", fault.number, fault.kind))
-            })
-            .collect();
-        match refused.is_empty() {
-            true => Ok(()),
-            false => Err(Error::Refused(refused.join("\n"))),
-        }
+        Error::refuse_all(self.faults.iter().enumerate().filter_map(|(at, fault)| {
+            let reason = self.why_not(fault).or_else(|| self.clash(at))?;
+            Some(format!("fault {} ({}): {reason}", fault.number, fault.kind))
+        }))
     }
 
     /// Makes it say whom each fault hits when it is followed. A sentence for each change, and for each field that is ignored.
@@ -142,20 +133,15 @@ fn refers_to_nothing(fault: &PlannedFault) -> Option<String> {
 /// Why a target is nobody in a cluster of so many.
 fn nobody(target: &Target, nodes: usize) -> Option<String> {
     match target {
-        Target::Node(node) => return no_such_node(node, nodes),
-        Target::Nodes(named) if named.is_empty() => {
-            return Some("its list of nodes is empty".into());
-        }
+        Target::Node(node) => no_such_node(node, nodes),
+        Target::Nodes(named) if named.is_empty() => Some("its list of nodes is empty".into()),
         Target::Nodes(named) => {
-            let is_known = |node: &&NodeId| no_such_node(node, nodes).is_none();
-            let other = named.iter().find(|node| !is_known(node))?;
-            return Some(format!(
-                "a list has nodes from n1 to n{nodes}, and not `{other}`"
-            ));
+            let is_unknown = |node: &&NodeId| no_such_node(node, nodes).is_some();
+            let other = named.iter().find(is_unknown);
+            other.map(|other| format!("a list has nodes from n1 to n{nodes}, and not `{other}`"))
         }
-        _ => {}
+        _ => (!target.exists_among(nodes)).then(|| format!("a cluster of {nodes} has no {target}")),
     }
-    (!target.exists_among(nodes)).then(|| format!("a cluster of {nodes} has no {target}"))
 }
 
 fn no_such_node(node: &NodeId, nodes: usize) -> Option<String> {

@@ -6,7 +6,7 @@
 //! the number. A run inside namespaces has numbers of its own; they are looked up from outside.
 
 use crate::journal::{FAULTS_FILE, Origin, PROCESSES_FILE};
-use crate::proc::{self, Population, ProcessScope};
+use crate::proc::{self, ProcessScope};
 use crate::{Error, Result};
 use checker::history::faults::{FaultRecord, Step};
 use serde::Serialize;
@@ -75,8 +75,8 @@ pub fn heal(run_folder: &Path) -> Result<HealReport> {
             "the processes under /proc are not those of this process-id namespace: run heal outside of it".into(),
         ));
     }
-    let population = Population::of(&origin.place.pid_namespace);
-    report.running = population.find(origin.controller, origin.started);
+    let living = proc::living_in(&origin.place.pid_namespace);
+    report.running = living.get(&(origin.controller, origin.started)).copied();
     if report.running.is_some() {
         return Ok(report);
     }
@@ -85,7 +85,7 @@ pub fn heal(run_folder: &Path) -> Result<HealReport> {
         return Ok(report);
     }
     for process in processes {
-        match population.find(process.pid, process.started) {
+        match living.get(&(process.pid, process.started)).copied() {
             None => report.gone += 1,
             Some(pid) => match end_here(pid, &process) {
                 true => report.ended.push(process),
@@ -119,14 +119,8 @@ fn unhealed(path: &Path, torn: &mut Vec<String>) -> Result<Vec<FaultRecord>> {
 /// The whole lines of a file; none when there is no file. A rest without a line end is noted as torn.
 fn read(path: &Path, torn: &mut Vec<String>) -> Result<Vec<String>> {
     let bytes = match fs::read(path) {
-        Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(source) => {
-            return Err(Error::File {
-                path: path.to_owned(),
-                source,
-            });
-        }
+        bytes => bytes.map_err(Error::at(path))?,
     };
     let text = String::from_utf8_lossy(&bytes);
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
@@ -137,10 +131,7 @@ fn read(path: &Path, torn: &mut Vec<String>) -> Result<Vec<String>> {
 }
 
 fn parse<T: DeserializeOwned>(path: &Path, line: &str) -> Result<T> {
-    serde_json::from_str(line).map_err(|error| Error::File {
-        path: path.to_owned(),
-        source: error.into(),
-    })
+    serde_json::from_str(line).map_err(Error::at(path))
 }
 
 impl fmt::Display for HealReport {

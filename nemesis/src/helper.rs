@@ -2,7 +2,7 @@
 //!
 //! Proof: the kernel says that the helper's process is gone or stopped; afterwards, that one runs.
 
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result};
 use async_trait::async_trait;
 use futures::future::join_all;
 use testbed::{NodeId, Signal};
@@ -41,10 +41,6 @@ impl OfHelper {
 impl Nemesis for OfHelper {
     fn kind(&self) -> Kind {
         self.kind
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim::at_serving(fault.target.resolve(view, stream)?, view))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {

@@ -3,11 +3,11 @@
 //!
 //! Proof: no probe arrives, and each link counts packets that it keeps. Afterwards probes arrive, behind those packets.
 
-use crate::deck::{self, Deck};
+use crate::deck::{self};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
-use crate::names::names;
+use crate::names::named;
 use crate::partition::{aim_at, network, probe, reopen, with_peers};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
@@ -15,7 +15,6 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::Duration;
 
@@ -32,32 +31,21 @@ pub static DEFINITION: Definition = Definition {
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
-        let targets = vec![Target::Leader, Target::Leader, Target::Follower];
-        deck::of_ways(
-            seed,
-            "hold",
-            &Packets::ALL,
-            Deck::new(seed, "hold/targets", targets),
-        )
+        let targets = [Target::Leader, Target::Leader, Target::Follower];
+        deck::of_ways(seed, "hold", Packets::ALL, &targets)
     }),
     traits: |_| servers_live(FaultColor::Amber),
     create: |_| Box::new(Hold::default()),
 };
 
-/// Which packets of the target are held.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Packets {
-    BothWays,
-    Outgoing,
-    Incoming,
+named! {
+    /// Which packets of the target are held.
+    pub enum Packets {
+        BothWays = "both-ways",
+        Outgoing = "outgoing",
+        Incoming = "incoming",
+    }
 }
-
-names!(Packets {
-    BothWays => "both-ways",
-    Outgoing => "outgoing",
-    Incoming => "incoming",
-});
 
 #[derive(Default)]
 pub struct Hold(Impaired);

@@ -28,28 +28,17 @@ struct Lines {
 impl Lines {
     fn create(path: PathBuf) -> Result<Self> {
         let opened = OpenOptions::new().create(true).append(true).open(&path);
-        match opened {
-            Ok(file) => Ok(Self {
-                path,
-                file: Mutex::new(file),
-            }),
-            Err(source) => Err(Error::File { path, source }),
-        }
+        let file = Mutex::new(opened.map_err(Error::at(&path))?);
+        Ok(Self { path, file })
     }
 
     fn append(&self, line: &impl Serialize, durable: bool) -> Result<()> {
         let mut file = self.file.lock();
-        let written = serde_json::to_vec(line)
-            .map_err(std::io::Error::from)
-            .and_then(|mut bytes| {
-                bytes.push(b'\n');
-                file.write_all(&bytes)
-            })
-            .and_then(|()| if durable { file.sync_data() } else { Ok(()) });
-        written.map_err(|source| Error::File {
-            path: self.path.clone(),
-            source,
-        })
+        let mut bytes = serde_json::to_vec(line).map_err(Error::at(&self.path))?;
+        bytes.push(b'\n');
+        file.write_all(&bytes)
+            .and_then(|()| if durable { file.sync_data() } else { Ok(()) })
+            .map_err(Error::at(&self.path))
     }
 }
 

@@ -4,10 +4,8 @@
 //! runs and its server answers.
 
 use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_end};
-use crate::servers::{self, STATE_LIMIT, Servers, answer};
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::servers::{STATE_LIMIT, Servers, answer};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -50,10 +48,6 @@ impl Nemesis for Kill {
         Kind::Kill
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(servers::aim_at(fault.target.resolve(view, stream)?, view))
-    }
-
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         self.killed = Servers::of(ctx, &aim.nodes)?;
         let at = self
@@ -92,12 +86,8 @@ impl Nemesis for Kill {
 
 /// Sees to it that the old process is gone and another one runs, which may have happened before.
 pub(crate) async fn restart(ctx: &Context, old: &Process) -> Result<Process> {
-    let node = ctx.node(&old.node)?;
-    if let Some(current) = ctx.process(&old.node)
-        && current != *old
-        && node.state(&current).await? != ProcessState::Gone
-    {
-        return Ok(current);
+    if let Some(new) = ctx.running(&old.node).await?.filter(|now| now != old) {
+        return Ok(new);
     }
     end(ctx, old).await?;
     ctx.start_server(&old.node).await

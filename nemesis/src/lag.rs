@@ -6,7 +6,7 @@
 //! was committed when it returned.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
-use crate::partition::{self, Cuts};
+use crate::partition::{self, Partition};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, links,
     proof_of,
@@ -46,7 +46,7 @@ pub static DEFINITION: Definition = Definition {
 
 #[derive(Default)]
 pub struct Lag {
-    cuts: Cuts,
+    partition: Partition,
     /// Set when the leader's log no longer reaches back to it.
     behind: Option<Behind>,
 }
@@ -76,7 +76,7 @@ impl Nemesis for Lag {
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let follower = aim.nodes[0].clone();
-        let cut = self.cuts.make(ctx, &aim.cuts).await?;
+        let cut = self.partition.inject(ctx, aim).await?;
         let began = Instant::now();
         let passed = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
             let leader = view.leader().filter(|leader| **leader != follower);
@@ -86,7 +86,7 @@ impl Nemesis for Lag {
                 && began.elapsed() >= LEAST_HOLD
                 && has_passed(ahead, held)
                 // The others too: whoever leads when the follower returns must have left it behind.
-                && peers(view, &follower).all(|peer| has_passed(peer, held))
+                && view.answers().all(|(node, peer)| *node == follower || has_passed(peer, held))
             {
                 return Ok((installed(held), ahead.first_index, held.last_index));
             }
@@ -113,14 +113,10 @@ impl Nemesis for Lag {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let commit = match &self.behind {
-            Some(_) => {
-                let view = View::take(ctx).await;
-                let leader = view.leader().and_then(|leader| view.status(leader));
-                leader.and_then(|status| status.commit).unwrap_or_default()
-            }
+            Some(_) => View::take(ctx).await.committed(),
             None => 0,
         };
-        let mut effect = self.cuts.mend(ctx).await?;
+        let mut effect = self.partition.heal(ctx).await?;
         let Some(behind) = self.behind.take() else {
             return Ok(effect);
         };
@@ -160,15 +156,8 @@ fn has_passed(ahead: &ServerStatus, held: &ServerStatus) -> bool {
     indices.is_some_and(|(first, last)| first > last + 1)
 }
 
-/// Images that a server has received in its life.
 /// Images that a server was sent, by the count that outlives restarts if it has one.
 pub(crate) fn installed(status: &ServerStatus) -> u64 {
     let counted = status.snapshots_installed_total;
     counted.or(status.snapshots_installed).unwrap_or_default()
-}
-
-/// The servers that answer, but this one.
-fn peers<'a>(view: &'a View, but: &'a NodeId) -> impl Iterator<Item = &'a ServerStatus> {
-    let nodes = view.nodes().into_iter().filter(move |node| node != but);
-    nodes.filter_map(move |node| view.status(&node))
 }

@@ -133,7 +133,34 @@ pub struct Effect {
     pub proof: Map<String, Value>,
 }
 
+impl Error {
+    /// A refusal with a line for each reason, if there is any.
+    fn refuse_all(reasons: impl Iterator<Item = String>) -> Result<()> {
+        let lines = reasons.reduce(|all, reason| all + "\n" + &reason);
+        lines.map_or(Ok(()), |lines| Err(Self::Refused(lines)))
+    }
+
+    /// For `map_err`: an error with the file at which it came.
+    fn at<E: Into<std::io::Error>>(path: impl Into<PathBuf>) -> impl FnOnce(E) -> Self {
+        move |source| Self::File {
+            path: path.into(),
+            source: source.into(),
+        }
+    }
+}
+
 impl Aim {
+    /// With a seed for what is drawn during the injection, which the records then have.
+    fn seeded(mut self, stream: &mut Stream) -> Self {
+        self.shape
+            .insert("seed".into(), stream.below(1 << 32).into());
+        self
+    }
+
+    fn seed(&self) -> u64 {
+        self.shape.get("seed").and_then(Value::as_u64).unwrap_or(0)
+    }
+
     /// Nodes that go on serving, if worse. A leader among them may go on leading, so no recovery is due.
     fn at_serving(nodes: Vec<NodeId>, view: &View) -> Self {
         Self {
@@ -169,6 +196,21 @@ fn proof_of<const N: usize>(seen: [(&str, Value); N]) -> Map<String, Value> {
     seen.into_iter().collect()
 }
 
+/// Looks time and again until what is looked for is seen; after the limit, why it is not.
+async fn until<T, F>(limit: Duration, pause: Duration, look: impl Fn() -> F) -> Result<T>
+where
+    F: Future<Output = Result<T>>,
+{
+    let end = tokio::time::Instant::now() + limit;
+    loop {
+        let seen = look().await;
+        if seen.is_ok() || tokio::time::Instant::now() >= end {
+            return seen;
+        }
+        tokio::time::sleep(pause).await;
+    }
+}
+
 /// One way of breaking a cluster. It remembers what it has broken, so that [`Nemesis::heal`] undoes
 /// exactly that, also when the injection failed or was dropped half-way.
 #[async_trait]
@@ -178,12 +220,21 @@ pub trait Nemesis: Send {
     fn limit(&self) -> Duration {
         Duration::from_secs(20)
     }
+
     /// How often healing may wait for a server to answer, one wait after the other.
     fn waits(&self) -> u32 {
         1
     }
-    /// Decides what to hit. Breaks nothing.
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim>;
+
+    /// Decides what to hit: its target, unless a fault knows better. Breaks nothing.
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+        let nodes = fault.target.resolve(view, stream)?;
+        Ok(match fault.traits().ends_servers {
+            true => servers::aim_at(nodes, view),
+            false => Aim::at_serving(nodes, view),
+        })
+    }
+
     /// Breaks it and shows that it is broken.
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect>;
     /// Undoes what was broken and shows that it is whole. Idempotent: nothing broken, nothing done.

@@ -1,33 +1,23 @@
 //! Which directed links a partition cuts: sets of node pairs, no I/O.
 
-use crate::names::names;
+use crate::names::named;
 use crate::stream::Stream;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::str::FromStr;
 pub use testbed::Link;
 use testbed::NodeId;
 
-/// The shapes of a partition; [`Shape::description`] says what each is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Shape {
-    One,
-    Halves,
-    MajorityRing,
-    Bridge,
-    LeaderAlone,
-    OneWay,
+named! {
+    /// The shapes of a partition; [`Shape::description`] says what each is.
+    pub enum Shape {
+        One = "one",
+        Halves = "halves",
+        MajorityRing = "majority-ring",
+        Bridge = "bridge",
+        LeaderAlone = "leader-alone",
+        OneWay = "one-way",
+    }
 }
-
-names!(Shape {
-    One => "one",
-    Halves => "halves",
-    MajorityRing => "majority-ring",
-    Bridge => "bridge",
-    LeaderAlone => "leader-alone",
-    OneWay => "one-way",
-});
 
 impl Shape {
     /// One line for `shakedown list`.
@@ -86,13 +76,7 @@ pub fn isolate(group: &[NodeId], nodes: &[NodeId]) -> Vec<Link> {
 
 /// The links that lead away from a node, or those that lead to it.
 pub fn one_way(node: &NodeId, outgoing: bool, nodes: &[NodeId]) -> Vec<Link> {
-    let end = |link: &Link| {
-        if outgoing {
-            link.from == *node
-        } else {
-            link.to == *node
-        }
-    };
+    let end = |link: &Link| node == if outgoing { &link.from } else { &link.to };
     all(nodes).into_iter().filter(end).collect()
 }
 
@@ -121,17 +105,10 @@ pub fn majority_ring(nodes: &[NodeId], stream: &mut Stream) -> Vec<Link> {
 
 /// Whom each node still exchanges messages with, both ways, itself included: `n1: n1 n2 n5`.
 pub fn reachable(nodes: &[NodeId], cuts: &[Link]) -> Vec<(NodeId, Vec<NodeId>)> {
-    let cut: BTreeSet<_> = cuts.iter().collect();
-    let whole = |a: &NodeId, b: &NodeId| {
-        let link = |from: &NodeId, to: &NodeId| Link {
-            from: from.clone(),
-            to: to.clone(),
-        };
-        !cut.contains(&link(a, b)) && !cut.contains(&link(b, a))
-    };
+    let cut: BTreeSet<_> = cuts.iter().map(|link| (&link.from, &link.to)).collect();
     let sees = |a: &NodeId| {
-        let peers = nodes.iter().filter(|b| *b == a || whole(a, b));
-        peers.cloned().collect()
+        let whole = |b: &&NodeId| *b == a || !(cut.contains(&(a, b)) || cut.contains(&(b, a)));
+        nodes.iter().filter(whole).cloned().collect()
     };
     nodes.iter().map(|a| (a.clone(), sees(a))).collect()
 }

@@ -16,8 +16,6 @@ use tokio::time::{Instant, sleep};
 /// No try begins later.
 const TRIED_FOR: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Where the aim says what the task is drawn from.
-const SEED: &str = "seed";
 
 pub static DEFINITION: Definition = Definition {
     name: "maintenance",
@@ -52,15 +50,11 @@ impl Nemesis for Maintenance {
     }
 
     fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim {
-            shape: proof_of([(SEED, json!(stream.below(1 << 32)))]),
-            ..Aim::at_serving(view.nodes(), view)
-        })
+        Ok(Aim::at_serving(view.nodes(), view).seeded(stream))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        let seed = aim.shape.get(SEED).and_then(serde_json::Value::as_u64);
-        let drawn = Stream::derive(seed.unwrap_or_default(), "task")
+        let drawn = Stream::derive(aim.seed(), "task")
             .pick(&ctx.system.maintenance())
             .copied();
         let task = self.task.as_deref().or(drawn).unwrap_or_default();

@@ -7,10 +7,10 @@
 //! Proof: the leader no longer counts it among the members; afterwards it does, the server has applied what
 //! was committed when it was taken in, and one that came with nothing counts an image of the whole state.
 
-use crate::deck::{Deck, Draw};
+use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::lag::installed;
-use crate::names::names;
+use crate::names::named;
 use crate::plan::Variant;
 use crate::schedule::Schedule;
 use crate::{
@@ -19,7 +19,6 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::Duration;
 use systems::ServerStatus;
@@ -39,7 +38,7 @@ pub static DEFINITION: Definition = Definition {
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 2_000,
-    targets: Targets::Own(Changes::deal),
+    targets: Targets::Own(deal),
     traits: |fault| FaultTraits {
         color: FaultColor::Green,
         keeps_away: true,
@@ -49,23 +48,17 @@ pub static DEFINITION: Definition = Definition {
     create: |fault| Box::new(Members::new(fault.way().unwrap_or_default())),
 };
 
-/// What is done to the server while it is out.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Change {
-    /// Nothing.
-    #[default]
-    RemoveAdd,
-    /// It is stopped and its data removed.
-    Replace,
+named! {
+    /// What is done to the server while it is out.
+    #[derive(Default)]
+    pub enum Change {
+        /// Nothing.
+        #[default]
+        RemoveAdd = "remove-add",
+        /// It is stopped and its data removed.
+        Replace = "replace",
+    }
 }
-
-names!(Change {
-    RemoveAdd => "remove-add",
-    Replace => "replace",
-});
 
 pub struct Members {
     change: Change,
@@ -82,25 +75,18 @@ struct Out {
 }
 
 /// What changes are drawn from: each with whom it is done to.
-struct Changes(Deck<(Change, Target)>);
-
-impl Changes {
-    fn deal(_schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
-        let cards = vec![
-            (Change::RemoveAdd, Target::Follower),
-            (Change::RemoveAdd, Target::Leader),
-            (Change::Replace, Target::Follower),
-        ];
-        Box::new(Self(Deck::new(seed, "members", cards)))
-    }
-}
-
-impl Draw for Changes {
-    fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target) {
-        let (change, drawn) = self.0.draw().unzip();
+fn deal(_schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+    let cards = vec![
+        (Change::RemoveAdd, Target::Follower),
+        (Change::RemoveAdd, Target::Leader),
+        (Change::Replace, Target::Follower),
+    ];
+    let mut changes = Deck::new(seed, "members", cards);
+    deck::by(move |asked| {
+        let (change, drawn) = changes.draw().unzip();
         let target = asked.cloned().or(drawn).unwrap_or(Target::One);
         (change.map(Variant::Members), target)
-    }
+    })
 }
 
 impl Members {
@@ -132,7 +118,7 @@ impl Nemesis for Members {
         }
         let view = View::take(ctx).await;
         let status = view.status(&node);
-        self.out = Some(Out {
+        let out = self.out.insert(Out {
             images: status.map(installed).unwrap_or_default(),
             node: node.clone(),
             wiped: false,
@@ -147,9 +133,7 @@ impl Nemesis for Members {
         ]);
         if self.change == Change::Replace {
             ctx.servers()?.processes().stop(&node).await?;
-            if let Some(out) = &mut self.out {
-                out.wiped = true;
-            }
+            out.wiped = true;
             ctx.servers()?.wipe(&node).await?;
             proof.insert("data".into(), json!("removed"));
             proof.insert("log_reaches_back_to".into(), json!(status.first_index));
@@ -161,13 +145,8 @@ impl Nemesis for Members {
         let Some(out) = &self.out else {
             return Ok(Effect::nothing(ctx));
         };
-        if !ctx.runs(&out.node).await? {
-            ctx.forget(&out.node);
-            ctx.start_server(&out.node).await?;
-        }
-        let view = View::take(ctx).await;
-        let leader = view.leader().and_then(|leader| view.status(leader));
-        let commit = leader.and_then(|status| status.commit).unwrap_or_default();
+        ctx.running_or_started(&out.node).await?;
+        let commit = View::take(ctx).await.committed();
         let began = ctx.clock.now();
         ctx.admin()?.add_member(&out.node, CHANGE_LIMIT).await?;
         let at = ctx.clock.now();

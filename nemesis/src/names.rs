@@ -1,8 +1,14 @@
 //! The names of the ways in which faults of one kind differ, as plans and specs have them.
 
-/// Gives such an enum all its values, their names, and these as its text.
-macro_rules! names {
-    ($ways:ident { $($way:ident => $name:literal),+ $(,)? }) => {
+/// Declares such an enum, with all its values, their names, and these as its text.
+macro_rules! named {
+    ($(#[$about:meta])* pub enum $ways:ident { $($(#[$doc:meta])* $way:ident = $name:literal,)+ }) => {
+        $(#[$about])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+        pub enum $ways {
+            $($(#[$doc])* #[serde(rename = $name)] $way),+
+        }
+
         impl $ways {
             pub const ALL: [$ways; [$($name),+].len()] = [$($ways::$way),+];
 
@@ -21,4 +27,4 @@ macro_rules! names {
     };
 }
 
-pub(crate) use names;
+pub(crate) use named;

@@ -4,7 +4,7 @@
 //! Proof: probes do not arrive over any cut link and do arrive over every other one; the cut links
 //! counted what they dropped; afterwards, probes arrive over all.
 
-use crate::deck::{Deck, Draw};
+use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link, Shape};
@@ -18,7 +18,6 @@ use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::join_all;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Network, NodeId};
@@ -38,15 +37,13 @@ pub static DEFINITION: Definition = Definition {
     rhythm: Rhythm::Rounds(2),
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
-    targets: Targets::Own(Shapes::deal),
+    targets: Targets::Own(deal),
     traits: |_| servers_live(FaultColor::Amber),
     create: |_| Box::new(Partition::default()),
 };
 
 #[derive(Default)]
-pub struct Partition {
-    cuts: Cuts,
-}
+pub struct Partition(Impaired);
 
 #[async_trait]
 impl Nemesis for Partition {
@@ -85,46 +82,74 @@ impl Nemesis for Partition {
         Ok(aim_at(hit, cuts, view, direction))
     }
 
+    /// Cuts the links, then shows that exactly these are cut.
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        self.cuts.make(ctx, &aim.cuts).await
+        let (network, links) = (network(ctx)?, &aim.cuts);
+        let at = self.0.begin(ctx, links, Impairment::Cut).await?;
+        // Read after the cut, which it would delay; the probes that are to be dropped come later still.
+        let before = dropped(network.as_ref(), links).await?;
+
+        let mut kept = links::all(&ctx.node_ids());
+        kept.retain(|link| !links.contains(link) && !self.0.is_disturbed(ctx, link));
+        let (over_cut, over_kept) = futures::future::join(
+            probe(network.as_ref(), links, LOST_AFTER),
+            probe(network.as_ref(), &kept, ARRIVES_WITHIN),
+        )
+        .await;
+        if let Some((link, _)) = over_cut?.into_iter().find(|(_, arrived)| *arrived) {
+            return Err(Error::NoEffect(format!(
+                "a probe passed the cut link {link}"
+            )));
+        }
+        let mut kept = over_kept?;
+        kept.retain(|(link, _)| !self.0.is_disturbed(ctx, link));
+        if let Some((link, _)) = kept.iter().find(|(_, arrived)| !*arrived) {
+            return Err(Error::Failed(format!(
+                "a probe was lost on {link}, which is not cut"
+            )));
+        }
+        let after = dropped(network.as_ref(), links).await?;
+        let dropped = after.saturating_sub(before);
+        if dropped == 0 && !links.is_empty() {
+            return Err(Error::NoEffect("no cut link dropped anything".into()));
+        }
+        let proof = proof_of([
+            ("links_cut", json!(links.len())),
+            ("links_kept", json!(kept.len())),
+            ("probes_lost", json!(links.len())),
+            ("probes_arrived", json!(kept.len())),
+            ("dropped", json!(dropped)),
+        ]);
+        Ok(Effect { at, proof })
     }
 
+    /// Mends what was cut, then shows that it passes again.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        self.cuts.mend(ctx).await
+        reopen(ctx, &mut self.0, ARRIVES_WITHIN, |link| {
+            format!("nothing passes the mended link {link}")
+        })
+        .await
     }
 }
 
 /// What partitions are drawn from: every shape in turn, and whom it hits.
-struct Shapes {
-    nodes: usize,
-    shapes: Deck<Shape>,
-    one_way: Deck<Target>,
-}
-
-impl Shapes {
-    fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
-        Box::new(Self {
-            nodes: schedule.nodes,
-            shapes: Deck::new(seed, "variants", schedule.shapes.clone()),
-            one_way: Deck::new(seed, "one-way", vec![Target::Leader, Target::One]),
-        })
-    }
-}
-
-impl Draw for Shapes {
-    fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target) {
-        let shape = self.shapes.draw();
+fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+    let nodes = schedule.nodes;
+    let mut shapes = Deck::new(seed, "variants", schedule.shapes.clone());
+    let mut one_way = Deck::new(seed, "one-way", vec![Target::Leader, Target::One]);
+    deck::by(move |asked| {
+        let shape = shapes.draw();
         let target = match shape {
             Some(Shape::LeaderAlone) => Target::Leader,
             // Of two, each half is one.
-            Some(Shape::Halves) if self.nodes < 3 => Target::One,
+            Some(Shape::Halves) if nodes < 3 => Target::One,
             Some(Shape::Halves) => Target::Minority,
             Some(Shape::MajorityRing) => Target::All,
-            Some(Shape::OneWay) => Draw::draw(&mut self.one_way, asked).1,
+            Some(Shape::OneWay) => Draw::draw(&mut one_way, asked).1,
             _ => asked.cloned().unwrap_or(Target::One),
         };
         (shape.map(Variant::Partition), target)
-    }
+    })
 }
 
 /// Of these links, those between the nodes that are hit and the `peers` of the fault, if it names any.
@@ -179,70 +204,6 @@ pub(crate) fn aim_at(
         shape,
         links: Vec::new(),
         heir: None,
-    }
-}
-
-/// Links that are cut now.
-#[derive(Default)]
-pub(crate) struct Cuts(Impaired);
-
-impl Cuts {
-    /// Cuts the links, then shows that exactly these are cut.
-    pub(crate) async fn make(&mut self, ctx: &Context, links: &[Link]) -> Result<Effect> {
-        let network = network(ctx)?;
-        let at = self.0.begin(ctx, links, Impairment::Cut).await?;
-        // Read after the cut, which it would delay; the probes that are to be dropped come later still.
-        let before = dropped(network.as_ref(), links).await?;
-
-        let cut: BTreeSet<_> = links.iter().collect();
-        let nodes: Vec<_> = ctx
-            .env
-            .nodes()
-            .iter()
-            .map(|node| node.id().clone())
-            .collect();
-        let kept: Vec<_> = links::all(&nodes)
-            .into_iter()
-            .filter(|link| !cut.contains(link) && !self.0.is_disturbed(ctx, link))
-            .collect();
-        let (over_cut, over_kept) = futures::future::join(
-            probe(network.as_ref(), links, LOST_AFTER),
-            probe(network.as_ref(), &kept, ARRIVES_WITHIN),
-        )
-        .await;
-        if let Some((link, _)) = over_cut?.into_iter().find(|(_, arrived)| *arrived) {
-            return Err(Error::NoEffect(format!(
-                "a probe passed the cut link {link}"
-            )));
-        }
-        let mut kept = over_kept?;
-        kept.retain(|(link, _)| !self.0.is_disturbed(ctx, link));
-        if let Some((link, _)) = kept.iter().find(|(_, arrived)| !*arrived) {
-            return Err(Error::Failed(format!(
-                "a probe was lost on {link}, which is not cut"
-            )));
-        }
-        let after = dropped(network.as_ref(), links).await?;
-        let dropped = after.saturating_sub(before);
-        if dropped == 0 && !links.is_empty() {
-            return Err(Error::NoEffect("no cut link dropped anything".into()));
-        }
-        let proof = proof_of([
-            ("links_cut", json!(links.len())),
-            ("links_kept", json!(kept.len())),
-            ("probes_lost", json!(links.len())),
-            ("probes_arrived", json!(kept.len())),
-            ("dropped", json!(dropped)),
-        ]);
-        Ok(Effect { at, proof })
-    }
-
-    /// Mends what [`Cuts::make`] cut, then shows that it passes again.
-    pub(crate) async fn mend(&mut self, ctx: &Context) -> Result<Effect> {
-        reopen(ctx, &mut self.0, ARRIVES_WITHIN, |link| {
-            format!("nothing passes the mended link {link}")
-        })
-        .await
     }
 }
 

@@ -6,18 +6,15 @@
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
 use crate::kill::Kill;
-use crate::names::names;
+use crate::names::named;
 use crate::{
     Aim, Context, Effect, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, disks, servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
-use serde::{Deserialize, Serialize};
 use testbed::disk::Tear;
 
 const SECTOR: u64 = 512;
-/// Where the aim says what the surviving pieces are drawn from.
-const SEED: &str = "seed";
 
 pub static DEFINITION: Definition = Definition {
     name: "power-loss",
@@ -41,20 +38,15 @@ pub static DEFINITION: Definition = Definition {
     },
 };
 
-/// What survives of the changes to a file since its last sync, if anything does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Survivors {
-    /// Those up to some place in the file.
-    Torn,
-    /// Any half of the pieces.
-    Reordered,
+named! {
+    /// What survives of the changes to a file since its last sync, if anything does.
+    pub enum Survivors {
+        /// Those up to some place in the file.
+        Torn = "torn",
+        /// Any half of the pieces.
+        Reordered = "reordered",
+    }
 }
-
-names!(Survivors {
-    Torn => "torn",
-    Reordered => "reordered",
-});
 
 #[derive(Default)]
 pub struct PowerLoss {
@@ -71,14 +63,13 @@ impl Nemesis for PowerLoss {
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         let mut aim = servers::aim_at(fault.target.resolve(view, stream)?, view);
         if self.tear.is_some() {
-            aim.shape.insert(SEED.into(), stream.below(1 << 32).into());
+            aim = aim.seeded(stream);
         }
         Ok(aim)
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let mut effect = self.kill.inject(ctx, aim).await?;
-        let seed = aim.shape.get(SEED).and_then(serde_json::Value::as_u64);
         for (place, node) in (0..).zip(&aim.nodes) {
             let Some(disk) = ctx.node(node)?.disk() else {
                 continue;
@@ -89,7 +80,7 @@ impl Nemesis for PowerLoss {
                     String::new(),
                 ),
                 Some(mut tear) => {
-                    tear.seed = seed.unwrap_or_default() + (place << 32);
+                    tear.seed = aim.seed() + (place << 32);
                     let (lost, kept) = disks::order(&disk, move |disk| disk.tear(tear)).await??;
                     (lost, format!("; {kept} others survived"))
                 }

@@ -4,7 +4,6 @@ use crate::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs;
-use std::path::Path;
 
 /// Where process ids mean something.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,19 +16,15 @@ pub struct ProcessScope {
 
 impl ProcessScope {
     pub(crate) fn here() -> Result<Self> {
-        let failed = |path: &str| {
-            let path = Path::new(path).to_owned();
-            move |source| Error::File { path, source }
-        };
         let boot = "/proc/sys/kernel/random/boot_id";
         let namespace = "/proc/self/ns/pid";
         Ok(Self {
             boot: fs::read_to_string(boot)
-                .map_err(failed(boot))?
+                .map_err(Error::at(boot))?
                 .trim()
                 .to_owned(),
             pid_namespace: fs::read_link(namespace)
-                .map_err(failed(namespace))?
+                .map_err(Error::at(namespace))?
                 .display()
                 .to_string(),
         })
@@ -49,30 +44,14 @@ pub(crate) fn is_ours() -> bool {
     fs::read_link("/proc/self").is_ok_and(|own| own.as_os_str() == &*std::process::id().to_string())
 }
 
-/// The living processes of one process-id namespace, which may lie inside ours: what they are called
-/// there, and here.
-pub(crate) struct Population {
-    here: HashMap<(i32, u64), i32>,
-}
-
-impl Population {
-    pub(crate) fn of(namespace: &str) -> Self {
-        let mut here = HashMap::new();
-        let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-        for pid in pids {
-            // A process that ends while we look, or that we may not look at, is none of ours.
-            if let Some(id) = identity_inside(pid, namespace) {
-                here.insert(id, pid);
-            }
-        }
-        Self { here }
-    }
-
-    /// Our number for the process that has this number and start time there.
-    pub(crate) fn find(&self, pid: i32, started: u64) -> Option<i32> {
-        self.here.get(&(pid, started)).copied()
-    }
+/// The living processes of one process-id namespace, which may lie inside ours: by their number and start time there,
+/// their number here.
+pub(crate) fn living_in(namespace: &str) -> HashMap<(i32, u64), i32> {
+    let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    // A process that ends while we look, or that we may not look at, is none of ours.
+    pids.filter_map(|pid| Some((identity_inside(pid, namespace)?, pid)))
+        .collect()
 }
 
 /// The number in its own namespace, if that is this one, and the start time.
@@ -115,10 +94,10 @@ mod tests {
             .unwrap();
         let pid = child.id() as i32;
         let started = start_time(pid).unwrap();
-        let population = Population::of(&ProcessScope::here().unwrap().pid_namespace);
-        assert_eq!(population.find(pid, started), Some(pid));
-        assert_eq!(population.find(pid, started + 1), None);
-        assert_eq!(Population::of("pid:[1]").find(pid, started), None);
+        let living = living_in(&ProcessScope::here().unwrap().pid_namespace);
+        assert_eq!(living.get(&(pid, started)), Some(&pid));
+        assert_eq!(living.get(&(pid, started + 1)), None);
+        assert_eq!(living_in("pid:[1]").get(&(pid, started)), None);
         assert!(is_ours());
         child.kill().unwrap();
         child.wait().unwrap();

@@ -4,16 +4,14 @@
 //! boot, and its server answers. Only where nodes are machines of their own, and never the controller's.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
-use crate::servers::{self, answer};
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::servers::answer;
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
 use serde_json::json;
 use std::time::Duration;
-use testbed::{NodeId, Process, ProcessState};
+use testbed::Process;
 use tokio::time::Instant;
 
 /// For a machine to come back: those in racks test their memory first.
@@ -64,10 +62,6 @@ impl Nemesis for Reboot {
         RETURN_LIMIT + MARGIN
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(servers::aim_at(fault.target.resolve(view, stream)?, view))
-    }
-
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let machines = aim.nodes.iter().map(|node| async move {
             let boot = ctx.node(node)?.boot().await?;
@@ -93,7 +87,11 @@ impl Nemesis for Reboot {
             let text = match back(ctx, machine).await? {
                 None => "it did not start anew, and its server runs".to_owned(),
                 Some(boot) => {
-                    let server = server(ctx, machine).await?;
+                    // Its number may be another's in this boot.
+                    if ctx.process(node).as_ref() == Some(&machine.server) {
+                        ctx.forget(node);
+                    }
+                    let server = ctx.running_or_started(node).await?;
                     let waited = answer(ctx, node).await?;
                     format!(
                         "boot {boot} took the place of {}; process {} answered after {} ms",
@@ -119,12 +117,8 @@ async fn back(ctx: &Context, machine: &Machine) -> Result<Option<String>> {
         let why = match node.boot().await {
             Ok(boot) if boot != machine.boot => return Ok(Some(boot)),
             // Told to, but not gone yet; or never told, and then its server is known still.
-            Ok(_) => match ctx.process(&machine.server.node) {
-                Some(server) if node.state(&server).await? != ProcessState::Gone => {
-                    return Ok(None);
-                }
-                _ => "it is in the same boot still".to_owned(),
-            },
+            Ok(_) if ctx.running(node.id()).await?.is_some() => return Ok(None),
+            Ok(_) => "it is in the same boot still".to_owned(),
             Err(error) => error.to_string(),
         };
         if start.elapsed() >= RETURN_LIMIT {
@@ -135,17 +129,4 @@ async fn back(ctx: &Context, machine: &Machine) -> Result<Option<String>> {
         }
         tokio::time::sleep(LOOK).await;
     }
-}
-
-/// One that runs in the new boot, which may have been started before.
-async fn server(ctx: &Context, machine: &Machine) -> Result<Process> {
-    let id: &NodeId = &machine.server.node;
-    if let Some(current) = ctx.process(id)
-        && current != machine.server
-        && ctx.node(id)?.state(&current).await? != ProcessState::Gone
-    {
-        return Ok(current);
-    }
-    ctx.forget(id);
-    ctx.start_server(id).await
 }

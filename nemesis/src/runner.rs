@@ -1,29 +1,29 @@
 //! Follows a plan: each fault written down before and after, each bounded, and in the end everything healed whatever
 //! happened. Faults that overlap are a `group`; between two groups the cluster gets time to become whole. `aiming` finds the
-//! moment and the nodes of a fault.
+//! moment and the nodes of a fault, `injection` takes it from there to its healing, `crashes` watches the servers meanwhile.
 //!
 //! A fault that fails is recorded and the run goes on; what of it could not be healed is tried again before the next
 //! one. A server that ends without our doing is recorded as `unexpected-exit`, which condemns the run, or as `host-lost`
 //! if its machine ended it, and started again so that the rest can be seen.
 
 mod aiming;
+mod crashes;
 mod group;
+mod injection;
 
 use crate::context::Context;
-use crate::definition::Lasts;
 use crate::view::View;
-use crate::{Aim, Effect, Error, FaultJournal, Nemesis, Plan, PlannedFault, Result, Target};
-use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
+use crate::{Error, FaultJournal, Plan, PlannedFault, Result, Target};
+use checker::history::faults::FaultRecord;
 use futures::future::join_all;
 use group::{Group, Stage};
+use injection::Injection;
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde_json::{Map, Value};
 use std::time::Duration;
-use systems::USUALLY_ANSWERS;
-use testbed::{NodeId, Process, ProcessState, Signal};
+use testbed::{NodeId, ProcessState, Signal};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 /// No fault begins after so many times as long as the plan was to take.
 const OVERTIME: u64 = 2;
@@ -34,13 +34,10 @@ const LEADER_LIMIT: Duration = Duration::from_secs(30);
 const SETTLE_PAUSE: Duration = Duration::from_millis(50);
 /// Between two looks at whether the steps that come before one of a fault have been taken.
 const TURN_PAUSE: Duration = Duration::from_millis(2);
-/// Between two looks at the processes, and for one of them: one that takes longer is for the next time.
+/// Between two looks at the processes.
 const WATCH_PAUSE: Duration = Duration::from_millis(200);
-const WATCH_LIMIT: Duration = Duration::from_secs(1);
 /// For healing what could not be healed before, between faults.
 const RETRY_LIMIT: Duration = Duration::from_secs(5);
-/// For the server's last words.
-const STATUS_LIMIT: Duration = Duration::from_millis(300);
 
 /// Told of every step as it happens. A step is on the disk before it is told.
 pub trait Observer: Send {
@@ -98,24 +95,20 @@ pub async fn run(
     stop: watch::Receiver<bool>,
     observer: &mut dyn Observer,
 ) -> Summary {
-    let started = ctx.env.nodes().iter().map(|node| node.id().clone());
+    let mut started = ctx.node_ids();
+    started.retain(|node| ctx.process(node).is_some());
+    let last_number = plan.faults.iter().map(|fault| fault.number).max();
     let run = Run {
         plan,
         ctx,
         journal,
         stop,
         observer: Mutex::new(observer),
-        names: Mutex::new(started.clone().collect()),
+        names: Mutex::new(ctx.node_ids()),
         last_hit: Mutex::default(),
-        started: started.filter(|node| ctx.process(node).is_some()).collect(),
+        started,
         unhealed: Mutex::default(),
-        extra: plan
-            .faults
-            .iter()
-            .map(|f| f.number)
-            .max()
-            .unwrap_or(0)
-            .into(),
+        extra: last_number.unwrap_or(0).into(),
         summary: Mutex::new(Summary {
             replay: plan.faults.clone(),
             planned: plan.faults.len(),
@@ -142,17 +135,10 @@ struct Run<'a> {
     /// The nodes whose servers ran at the start, and must in the end.
     started: Vec<NodeId>,
     /// Tried again before the next fault and at the end.
-    unhealed: Mutex<Vec<Unhealed<'a>>>,
+    unhealed: Mutex<Vec<Injection<'a>>>,
     /// The number of the last record that belongs to no planned fault. Held by whoever looks for crashes.
     extra: tokio::sync::Mutex<u32>,
     summary: Mutex<Summary>,
-}
-
-/// A fault that goes on although it was to end.
-struct Unhealed<'a> {
-    nemesis: Box<dyn Nemesis>,
-    fault: &'a PlannedFault,
-    aim: Aim,
 }
 
 /// Whether to go on.
@@ -255,105 +241,18 @@ impl<'a> Run<'a> {
             left
         });
         for left in join_all(lives).await {
-            let Some((mut left, error)) = left? else {
-                continue;
+            let left = match left? {
+                // A server may not have been able to come back while other faults were in force.
+                Some((left, _)) if faults.len() > 1 => self.heal(left, None).await?,
+                left => left,
             };
-            // A server may not have been able to come back while other faults were in force.
-            let healed = match faults.len() {
-                1 => Err(error),
-                _ => self.undo(left.nemesis.as_mut(), None).await,
-            };
-            match healed {
-                Ok(healed) => self.healed(left.fault, &left.aim, healed).await?,
-                Err(error) => {
-                    self.fail(left.fault, &left.aim, format!("not healed: {error}"))
-                        .await?;
-                    self.unhealed.lock().push(left);
-                }
+            if let Some((left, error)) = left {
+                self.fail(left.fault, &left.aim, format!("not healed: {error}"))
+                    .await?;
+                self.unhealed.lock().push(left);
             }
         }
         Ok(())
-    }
-
-    /// One fault from its intention to its healing. Returns it if it took effect and could not be healed.
-    async fn run_fault(
-        &self,
-        group: &Group<'a>,
-        place: usize,
-    ) -> Result<Option<(Unhealed<'a>, Error)>> {
-        let fault = &group.faults[place];
-        let mut nemesis = crate::of(fault);
-        let Some(aim) = self.aim(group, place).await? else {
-            return Ok(None);
-        };
-        self.record(
-            fault,
-            &aim,
-            Step::Intend,
-            self.ctx.clock.now(),
-            aim.shape.clone(),
-        )
-        .await?;
-
-        let mut effect = match self.inject(nemesis.as_mut(), &aim).await {
-            Ok(effect) => effect,
-            Err(error) => {
-                // Half an injection must be undone before the record says that nothing is left of it.
-                let healed = self.undo(nemesis.as_mut(), None).await;
-                let mut error = error.to_string();
-                if let Err(unhealed) = healed {
-                    error = format!("{error}; and could not be undone: {unhealed}");
-                    let aim = aim.clone();
-                    self.unhealed.lock().push(Unhealed {
-                        nemesis,
-                        fault,
-                        aim,
-                    });
-                }
-                return self.fail(fault, &aim, error).await.map(|()| None);
-            }
-        };
-        self.summary.lock().effective += 1;
-        group.reach(place, Stage::InForce);
-        if let Some(seen) = aim.shape.get(aiming::WHEN) {
-            effect.proof.insert(aiming::WHEN.into(), seen.clone());
-        }
-        let end = self.ctx.clock.at(Duration::from_nanos(effect.at))
-            + Duration::from_millis(fault.duration_ms);
-        self.record(fault, &aim, Step::Effective, effect.at, effect.proof)
-            .await?;
-        // A stop ends the wait, not the healing.
-        if fault.kind.definition().lasts == Lasts::AsDrawn {
-            self.wait(end, Some(group)).await?;
-        }
-        self.until(|| group.may_heal(place)).await;
-        self.record(fault, &aim, Step::Heal, self.ctx.clock.now(), Map::new())
-            .await?;
-        if !fault.settings.is_empty()
-            && let Some(servers) = self.ctx.system.servers()
-            && let Err(error) = servers.set(&fault.settings)
-        {
-            // Refused before the run where it can be known.
-            tracing::error!(fault = fault.number, %error, "servers keep their settings");
-        }
-        group.reach(place, Stage::Healing);
-        match self.undo(nemesis.as_mut(), None).await {
-            Ok(healed) => self.healed(fault, &aim, healed).await.map(|()| None),
-            Err(error) => Ok(Some((
-                Unhealed {
-                    nemesis,
-                    fault,
-                    aim,
-                },
-                error,
-            ))),
-        }
-    }
-
-    async fn healed(&self, fault: &PlannedFault, aim: &Aim, effect: Effect) -> Result<()> {
-        self.summary.lock().healed += 1;
-        self.record(fault, aim, Step::Healed, effect.at, effect.proof)
-            .await
     }
 
     /// Waits for steps of other faults, each of which has its own limit, or until the run is to stop.
@@ -365,40 +264,13 @@ impl<'a> Run<'a> {
 
     /// Heals what is left of earlier faults, and returns what is still not healed. An error only when the journal can't
     /// be written.
-    async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Unhealed<'a>, Error)>> {
+    async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Injection<'a>, Error)>> {
         let mut still = Vec::new();
         let unhealed = std::mem::take(&mut *self.unhealed.lock());
-        for mut left in unhealed {
-            match self.undo(left.nemesis.as_mut(), limit).await {
-                Ok(healed) => self.healed(left.fault, &left.aim, healed).await?,
-                Err(error) => still.push((left, error)),
-            }
+        for left in unhealed {
+            still.extend(self.heal(left, limit).await?);
         }
         Ok(still)
-    }
-
-    /// Bounded, and given up when the run is to stop.
-    async fn inject(&self, nemesis: &mut dyn Nemesis, aim: &Aim) -> Result<Effect> {
-        let limit = nemesis.limit();
-        let injection = timeout(limit, nemesis.inject(self.ctx, aim));
-        tokio::select! {
-            biased;
-            () = stopped(self.stop.clone()) => Err(Error::Failed(RUN_STOPPED.into())),
-            effect = injection => effect.unwrap_or_else(|_| {
-                Err(Error::Failed(format!("not injected within {limit:?}")))
-            }),
-        }
-    }
-
-    /// Within this limit if there is one, and never longer than the nemesis's own.
-    async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
-        let servers = self.ctx.system.servers();
-        let answers = servers.map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
-        let own = nemesis.limit() + answers.saturating_sub(USUALLY_ANSWERS) * nemesis.waits();
-        let limit = limit.map_or(own, |limit| limit.min(own));
-        timeout(limit, nemesis.heal(self.ctx))
-            .await
-            .unwrap_or_else(|_| Err(Error::Failed(format!("not healed within {limit:?}"))))
     }
 
     /// Waits, and watches the servers meanwhile, but for those that faults of the group may end.
@@ -420,98 +292,26 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Looks for servers that ended by themselves, and starts them again.
-    async fn restart_crashed(&self, group: Option<&Group<'_>>) -> Result<()> {
-        let ctx = self.ctx;
-        let Ok(mut extra) = self.extra.try_lock() else {
-            return Ok(());
-        };
-        let is_watched = |id: &NodeId| !group.is_some_and(|group| group.may_end(id));
-        let watched = self.started.iter().filter(|id| is_watched(id));
-        let looks = watched
-            .filter_map(|id| ctx.process(id))
-            .map(|process| async move {
-                let state = timeout(WATCH_LIMIT, state(ctx, &process)).await;
-                (state == Ok(Some(ProcessState::Gone))).then_some(process)
-            });
-        let gone: Vec<Process> = join_all(looks).await.into_iter().flatten().collect();
-        for process in gone {
-            let id = process.node.clone();
-            // A fault may have hit it since it was looked at.
-            if !is_watched(&id) || ctx.process(&id).as_ref() != Some(&process) {
-                continue;
-            }
-            let exit = self.exit_report(process).await;
-            *extra += 1;
-            let record = FaultRecord::of_exit(
-                *extra,
-                exit.time,
-                id.to_string(),
-                exit.with_host,
-                exit.error.clone(),
-            );
-            self.note(&record).await?;
-            self.observer.lock().unexpected_exit(&exit);
-            self.summary.lock().unexpected_exits.push(exit);
-            self.ctx.forget(&id);
-            if let Err(error) = self.ctx.start_server(&id).await {
-                tracing::warn!(node = %id, %error, "server could not be started again");
-            }
-        }
-        Ok(())
-    }
-
-    async fn exit_report(&self, process: Process) -> UnexpectedExit {
-        let node = self.ctx.node(&process.node).ok();
-        let host = node.and_then(|node| node.taken_down(&process));
-        let with_host = host.is_some();
-        let error = match host {
-            Some(why) => format!("{}: process {} has ended: {why}", process.node, process.pid),
-            None => match self.ctx.status(&process.node, STATUS_LIMIT).await {
-                Err(error) => error.to_string(),
-                Ok(_) => format!("{}: process {} has ended", process.node, process.pid),
-            },
-        };
-        UnexpectedExit {
-            error,
-            with_host,
-            time: self.ctx.clock.now(),
-            pid: process.pid,
-            node: process.node,
-        }
-    }
-
     /// Heals what the faults did not: every link passes, every server of the start runs.
     async fn restore(&self) {
-        match self.retry(None).await {
-            Ok(still) => {
-                for (left, error) in still {
-                    let kind = left.nemesis.kind();
-                    self.summary
-                        .lock()
-                        .unhealed
-                        .push(format!("{kind}: {error}"));
-                }
-            }
-            Err(error) => self
-                .summary
-                .lock()
-                .unhealed
-                .push(format!("journal: {error}")),
-        }
+        let mut unhealed = match self.retry(None).await {
+            Ok(still) => still
+                .iter()
+                .map(|(left, error)| format!("{}: {error}", left.nemesis.kind()))
+                .collect(),
+            Err(error) => vec![format!("journal: {error}")],
+        };
         if let Some(network) = self.ctx.env.network()
             && let Err(error) = network.heal().await
         {
-            self.summary
-                .lock()
-                .unhealed
-                .push(format!("network: {error}"));
+            unhealed.push(format!("network: {error}"));
         }
-        for id in self.started.clone() {
-            if let Err(error) = revive(self.ctx, &id).await {
-                self.summary.lock().unhealed.push(error.to_string());
+        for id in &self.started {
+            if let Err(error) = revive(self.ctx, id).await {
+                unhealed.push(error.to_string());
             }
         }
+        self.summary.lock().unhealed = unhealed;
     }
 
     async fn note(&self, record: &FaultRecord) -> Result<()> {
@@ -519,77 +319,13 @@ impl<'a> Run<'a> {
         self.observer.lock().step(record);
         Ok(())
     }
-
-    async fn record(
-        &self,
-        fault: &PlannedFault,
-        aim: &Aim,
-        step: Step,
-        time: u64,
-        proof: Map<String, Value>,
-    ) -> Result<()> {
-        let record = FaultRecord {
-            step,
-            time,
-            proof,
-            ..record_of(fault, aim)
-        };
-        self.note(&record).await
-    }
-
-    async fn fail(&self, fault: &PlannedFault, aim: &Aim, error: String) -> Result<()> {
-        self.summary
-            .lock()
-            .failed
-            .push((fault.number, error.clone()));
-        let record = FaultRecord {
-            step: Step::Failed,
-            time: self.ctx.clock.now(),
-            error: Some(error),
-            ..record_of(fault, aim)
-        };
-        self.note(&record).await
-    }
-}
-
-fn record_of(fault: &PlannedFault, aim: &Aim) -> FaultRecord {
-    FaultRecord {
-        fault: fault.number,
-        step: Step::Intend,
-        time: 0,
-        kind: fault.kind.to_string(),
-        traits: Some(fault.traits()),
-        variant: fault
-            .variant
-            .map(|v| v.to_string())
-            .or(fault.target.helper().map(str::to_owned))
-            .unwrap_or_default(),
-        targets: aim.nodes.iter().map(NodeId::to_string).collect(),
-        leader: aim.leader.as_ref().map(NodeId::to_string),
-        hit_leader: aim.hit_leader,
-        hit_majority: aim.hit_majority,
-        proof: Map::new(),
-        error: None,
-    }
-}
-
-async fn state(ctx: &Context, process: &Process) -> Option<ProcessState> {
-    ctx.node(&process.node).ok()?.state(process).await.ok()
 }
 
 /// Sees to it that a server runs.
 async fn revive(ctx: &Context, id: &NodeId) -> Result<()> {
-    let Some(process) = ctx.process(id) else {
-        ctx.start_server(id).await?;
-        return Ok(());
-    };
-    match ctx.node(id)?.state(&process).await? {
-        ProcessState::Running => {}
-        ProcessState::Stopped => ctx.node(id)?.signal(&process, Signal::Continue).await?,
-        ProcessState::Gone => {
-            ctx.forget(id);
-            ctx.start_server(id).await?;
-        }
+    let (node, server) = (ctx.node(id)?, ctx.running_or_started(id).await?);
+    if node.state(&server).await? == ProcessState::Stopped {
+        node.signal(&server, Signal::Continue).await?;
     }
     Ok(())
 }

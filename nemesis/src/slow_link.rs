@@ -3,11 +3,11 @@
 //! Proof, of every link by itself: a probe is under way as long as it is to be; or some of many are lost, or come
 //! twice. Afterwards, probes arrive sooner than that.
 
-use crate::deck::{self, Deck};
+use crate::deck::{self};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
-use crate::names::names;
+use crate::names::named;
 use crate::partition::{network, reopen, with_peers};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
@@ -16,7 +16,6 @@ use crate::{
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::{join_all, try_join_all};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::Duration;
 use testbed::{LinkQuality, Network};
@@ -38,40 +37,30 @@ pub static DEFINITION: Definition = Definition {
     lasts: Lasts::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Own(|_, seed| {
-        let targets = vec![Target::Leader, Target::Leader, Target::Follower];
-        let targets = Deck::new(seed, "slow-link/targets", targets);
-        deck::of_ways(seed, "slow-link", &Quality::ALL, targets)
+        let targets = [Target::Leader, Target::Leader, Target::Follower];
+        deck::of_ways(seed, "slow-link", Quality::ALL, &targets)
     }),
     traits: |_| servers_live(FaultColor::Amber),
     create: |fault| Box::new(SlowLink::new(fault.way().unwrap_or_default())),
 };
 
-/// What becomes of the packets.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Quality {
-    /// All are under way for 50 ms.
-    #[default]
-    Delay,
-    /// They are under way for 10 to 90 ms and overtake each other.
-    Jitter,
-    /// A fifth is lost.
-    Loss,
-    /// A third comes twice.
-    Duplicates,
-    /// What the node sends takes 100 ms; what it hears comes at once.
-    SlowSending,
+named! {
+    /// What becomes of the packets.
+    #[derive(Default)]
+    pub enum Quality {
+        /// All are under way for 50 ms.
+        #[default]
+        Delay = "delay",
+        /// They are under way for 10 to 90 ms and overtake each other.
+        Jitter = "jitter",
+        /// A fifth is lost.
+        Loss = "loss",
+        /// A third comes twice.
+        Duplicates = "duplicates",
+        /// What the node sends takes 100 ms; what it hears comes at once.
+        SlowSending = "slow-sending",
+    }
 }
-
-names!(Quality {
-    Delay => "delay",
-    Jitter => "jitter",
-    Loss => "loss",
-    Duplicates => "duplicates",
-    SlowSending => "slow-sending",
-});
 
 impl Quality {
     fn of_link(self) -> LinkQuality {
@@ -188,23 +177,18 @@ async fn shown(
         let arrived = join_all(probes).await.into_iter();
         let arrived: Vec<bool> = arrived.collect::<testbed::Result<_>>()?;
         let after = network.counters(&link.from, &link.to).await?;
-        let (lost, doubled) = (
-            arrived.iter().filter(|arrived| !**arrived).count(),
-            after.doubled.saturating_sub(before.doubled),
-        );
-        let (count, what) = match quality.loss > 0.0 {
-            true => (lost as u64, "were lost"),
-            false => (doubled, "packets came twice"),
+        let lost = arrived.iter().filter(|arrived| !**arrived).count();
+        let doubled = after.doubled.saturating_sub(before.doubled);
+        let (count, seen) = match quality.loss > 0.0 {
+            true => (lost as u64, format!("{lost} of {PROBES} probes were lost")),
+            false => (doubled, format!("{doubled} packets came twice")),
         };
         if count == 0 || lost == PROBES {
             return Err(Error::NoEffect(format!(
                 "of {PROBES} probes on {link}, {lost} were lost and {doubled} came twice"
             )));
         }
-        match quality.loss > 0.0 {
-            true => format!("{lost} of {PROBES} probes {what}"),
-            false => format!("{doubled} {what}"),
-        }
+        seen
     };
     Ok((link.to_string(), json!(text)))
 }

@@ -6,9 +6,7 @@
 
 use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_live};
 use crate::servers::Servers;
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -64,10 +62,6 @@ type Granted = Arc<AtomicU64>;
 impl Nemesis for Starve {
     fn kind(&self) -> Kind {
         Kind::Starve
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim::at_serving(fault.target.resolve(view, stream)?, view))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {

@@ -4,20 +4,16 @@
 //!
 //! Proof: as of a kill, with the release that each server runs afterwards.
 
-use crate::deck::{Deck, Draw};
+use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
 use crate::kill::{self, Kill};
-use crate::names::names;
+use crate::names::named;
 use crate::schedule::Schedule;
 use crate::servers::Servers;
-use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, Plan, PlannedFault, Result, Stream, Target,
-    Variant, View,
-};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Plan, Result, Target, Variant};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
-use serde::{Deserialize, Serialize};
 use testbed::{NodeId, Process, ProcessState, Signal};
 
 pub static DEFINITION: Definition = Definition {
@@ -28,52 +24,27 @@ pub static DEFINITION: Definition = Definition {
     rhythm: Rhythm::Rounds(2),
     lasts: Lasts::AsDrawn,
     overhead_ms: 500,
-    targets: Targets::Own(Passes::deal),
+    targets: Targets::Own(deal),
     traits: |_| servers_end(FaultColor::Green),
     create: |fault| Box::new(Upgrade::new(fault.way().unwrap_or_default())),
 };
 
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Direction {
-    #[default]
-    ToNew,
-    ToOld,
-}
-
-names!(Direction {
-    ToNew => "to-new",
-    ToOld => "to-old",
-});
-
-struct Passes {
-    order: Deck<Target>,
-    nodes: usize,
-    drawn: usize,
-}
-
-impl Passes {
-    fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
-        let nodes = (1..=schedule.nodes).map(|number| Target::Node(NodeId::numbered(number)));
-        Box::new(Self {
-            order: Deck::new(seed, "upgrade", nodes.collect()),
-            nodes: schedule.nodes,
-            drawn: 0,
-        })
+named! {
+    #[derive(Default)]
+    pub enum Direction {
+        #[default]
+        ToNew = "to-new",
+        ToOld = "to-old",
     }
 }
 
-impl Draw for Passes {
-    fn draw(&mut self, _asked: Option<&Target>) -> (Option<Variant>, Target) {
-        let direction = Direction::ALL[self.drawn / self.nodes % 2];
-        self.drawn += 1;
-        (
-            Some(direction.into()),
-            self.order.draw().unwrap_or(Target::One),
-        )
-    }
+/// Passes over all nodes, there and back in turns.
+fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+    let nodes = (1..=schedule.nodes).map(|number| Target::Node(NodeId::numbered(number)));
+    let mut order = Deck::new(seed, "upgrade", nodes.collect());
+    let passes = Direction::ALL.map(|way| vec![Variant::from(way); schedule.nodes]);
+    let mut directions = passes.concat().into_iter().cycle();
+    deck::by(move |_| (directions.next(), order.draw().unwrap_or(Target::One)))
 }
 
 impl Plan {
@@ -116,10 +87,6 @@ impl Upgrade {
 impl Nemesis for Upgrade {
     fn kind(&self) -> Kind {
         Kind::Upgrade
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        self.restart.aim(fault, view, stream)
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {

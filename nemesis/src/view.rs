@@ -5,7 +5,6 @@ use futures::future::join_all;
 use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
-use tokio::time::Instant;
 
 /// One answer; a server that takes longer does not answer.
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
@@ -35,21 +34,14 @@ impl View {
         }
     }
 
-    /// Looks time and again until what is looked for is seen; after the limit, why it is not.
+    /// Takes views until one shows what is looked for; after the limit, why the last does not.
     pub(crate) async fn until<T: Send>(
         ctx: &Context,
         limit: Duration,
         pause: Duration,
-        look: impl Fn(&View) -> crate::Result<T> + Send,
+        look: impl Fn(&View) -> crate::Result<T> + Sync,
     ) -> crate::Result<T> {
-        let end = Instant::now() + limit;
-        loop {
-            let seen = look(&Self::take(ctx).await);
-            if seen.is_ok() || Instant::now() >= end {
-                return seen;
-            }
-            tokio::time::sleep(pause).await;
-        }
+        crate::until(limit, pause, || async { look(&Self::take(ctx).await) }).await
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
@@ -77,20 +69,19 @@ impl View {
 
     /// The server that says it leads, in the highest term of those that say so.
     pub fn leader(&self) -> Option<&NodeId> {
-        let leading = self.servers.iter().filter_map(|(node, answer)| {
-            let status = answer.as_ref().ok()?;
-            (status.role == "leader").then_some((status.term, node))
-        });
-        leading.max_by_key(|(term, _)| *term).map(|(_, node)| node)
+        let leading = self.answers().filter(|(_, status)| status.role == "leader");
+        Some(leading.max_by_key(|(_, status)| status.term)?.0)
+    }
+
+    /// What the leader has committed; 0 if that is not known.
+    pub(crate) fn committed(&self) -> u64 {
+        let leader = self.leader().and_then(|leader| self.status(leader));
+        leader.and_then(|status| status.commit).unwrap_or_default()
     }
 
     /// Whether servers say who leads. Some systems have no leader, or keep it to themselves.
     pub fn tells_leader(&self) -> bool {
-        let mut answers = self
-            .servers
-            .iter()
-            .filter_map(|(_, answer)| answer.as_ref().ok());
-        answers.clone().next().is_none() || answers.any(|status| !status.role.is_empty())
+        self.answers().next().is_none() || self.answers().any(|(_, status)| !status.role.is_empty())
     }
 
     /// Why the cluster is not whole; nothing when every server answers and follows the one leader.
@@ -111,14 +102,12 @@ impl View {
         let Some(leader) = self.leader() else {
             return Some(format!("no server leads: {}", self.summary()));
         };
-        let stray = self.servers.iter().find_map(|(node, answer)| {
-            let follows = answer.as_ref().ok()?.leader.as_deref();
-            (follows != Some(leader.as_str())).then_some((node, follows))
-        });
-        stray.map(|(node, follows)| match follows {
-            Some(other) => format!("{node} follows {other}, not {leader}"),
-            None => format!("{node} knows no leader"),
-        })
+        self.answers()
+            .find_map(|(node, status)| match &status.leader {
+                Some(followed) if followed == leader.as_str() => None,
+                Some(other) => Some(format!("{node} follows {other}, not {leader}")),
+                None => Some(format!("{node} knows no leader")),
+            })
     }
 
     /// One line: every server with its role.

@@ -15,6 +15,8 @@ use crate::plan::Variant;
 use crate::schedule::Schedule;
 use crate::slow_link::Quality;
 use crate::{FaultJournal, Stream, Target};
+use checker::history::faults::Step;
+use serde_json::Value;
 
 /// Keeps every record as a line: `1 kill n1 effective leader`.
 #[derive(Default)]

@@ -1,0 +1,153 @@
+//! One fault from its intention to its healing, with a record of each step.
+
+use super::{Group, Run, Stage, aiming, stopped};
+use crate::definition::Lasts;
+use crate::{Aim, Effect, Error, Nemesis, PlannedFault, Result};
+use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
+use std::time::Duration;
+use systems::USUALLY_ANSWERS;
+use testbed::NodeId;
+use tokio::time::timeout;
+
+/// A fault that has begun, until it is healed.
+pub(super) struct Injection<'a> {
+    pub nemesis: Box<dyn Nemesis>,
+    pub fault: &'a PlannedFault,
+    pub aim: Aim,
+}
+
+impl Injection<'_> {
+    fn record(&self, step: Step, effect: Effect) -> FaultRecord {
+        record(self.fault, &self.aim, step, effect)
+    }
+}
+
+impl<'a> Run<'a> {
+    /// Returns the fault if it took effect and could not be healed.
+    pub(super) async fn run_fault(
+        &self,
+        group: &Group<'a>,
+        place: usize,
+    ) -> Result<Option<(Injection<'a>, Error)>> {
+        let (ctx, fault) = (self.ctx, &group.faults[place]);
+        let Some(aim) = self.aim(group, place).await? else {
+            return Ok(None);
+        };
+        let intention = Effect::now(ctx, aim.shape.clone());
+        let mut begun = Injection {
+            nemesis: crate::of(fault),
+            fault,
+            aim,
+        };
+        self.note(&begun.record(Step::Intend, intention)).await?;
+
+        let mut effect = match self.inject(begun.nemesis.as_mut(), &begun.aim).await {
+            Ok(effect) => effect,
+            Err(error) => {
+                let (mut error, aim) = (error.to_string(), begun.aim.clone());
+                // Half an injection must be undone before the record says that nothing is left of it.
+                if let Err(unhealed) = self.undo(begun.nemesis.as_mut(), None).await {
+                    error = format!("{error}; and could not be undone: {unhealed}");
+                    self.unhealed.lock().push(begun);
+                }
+                return self.fail(fault, &aim, error).await.map(|()| None);
+            }
+        };
+        self.summary.lock().effective += 1;
+        group.reach(place, Stage::InForce);
+        if let Some(seen) = begun.aim.shape.get(aiming::WHEN) {
+            effect.proof.insert(aiming::WHEN.into(), seen.clone());
+        }
+        let end = ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
+        self.note(&begun.record(Step::Effective, effect)).await?;
+
+        // A stop ends the wait, not the healing.
+        if fault.kind.definition().lasts == Lasts::AsDrawn {
+            self.wait(end, Some(group)).await?;
+        }
+        self.until(|| group.may_heal(place)).await;
+        self.note(&begun.record(Step::Heal, Effect::nothing(ctx)))
+            .await?;
+        if !fault.settings.is_empty()
+            && let Some(servers) = ctx.system.servers()
+            && let Err(error) = servers.set(&fault.settings)
+        {
+            // Refused before the run where it can be known.
+            tracing::error!(fault = fault.number, %error, "servers keep their settings");
+        }
+        group.reach(place, Stage::Healing);
+        self.heal(begun, None).await
+    }
+
+    /// Returns the fault if it is not healed. An error only when the journal can't be written.
+    pub(super) async fn heal(
+        &self,
+        mut begun: Injection<'a>,
+        limit: Option<Duration>,
+    ) -> Result<Option<(Injection<'a>, Error)>> {
+        let effect = match self.undo(begun.nemesis.as_mut(), limit).await {
+            Ok(effect) => effect,
+            Err(error) => return Ok(Some((begun, error))),
+        };
+        self.summary.lock().healed += 1;
+        self.note(&begun.record(Step::Healed, effect)).await?;
+        Ok(None)
+    }
+
+    /// Bounded, and given up when the run is to stop.
+    async fn inject(&self, nemesis: &mut dyn Nemesis, aim: &Aim) -> Result<Effect> {
+        let limit = nemesis.limit();
+        let injection = timeout(limit, nemesis.inject(self.ctx, aim));
+        tokio::select! {
+            biased;
+            () = stopped(self.stop.clone()) => Err(Error::Failed(RUN_STOPPED.into())),
+            effect = injection => effect.unwrap_or_else(|_| {
+                Err(Error::Failed(format!("not injected within {limit:?}")))
+            }),
+        }
+    }
+
+    /// Within this limit if there is one, and never longer than the nemesis's own.
+    async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
+        let servers = self.ctx.system.servers();
+        let answers = servers.map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
+        let own = nemesis.limit() + answers.saturating_sub(USUALLY_ANSWERS) * nemesis.waits();
+        let limit = limit.map_or(own, |limit| limit.min(own));
+        timeout(limit, nemesis.heal(self.ctx))
+            .await
+            .unwrap_or_else(|_| Err(Error::Failed(format!("not healed within {limit:?}"))))
+    }
+
+    pub(super) async fn fail(&self, fault: &PlannedFault, aim: &Aim, error: String) -> Result<()> {
+        self.summary
+            .lock()
+            .failed
+            .push((fault.number, error.clone()));
+        let record = FaultRecord {
+            error: Some(error),
+            ..record(fault, aim, Step::Failed, Effect::nothing(self.ctx))
+        };
+        self.note(&record).await
+    }
+}
+
+fn record(fault: &PlannedFault, aim: &Aim, step: Step, effect: Effect) -> FaultRecord {
+    FaultRecord {
+        fault: fault.number,
+        step,
+        time: effect.at,
+        kind: fault.kind.to_string(),
+        traits: Some(fault.traits()),
+        variant: fault
+            .variant
+            .map(|v| v.to_string())
+            .or(fault.target.helper().map(str::to_owned))
+            .unwrap_or_default(),
+        targets: aim.nodes.iter().map(NodeId::to_string).collect(),
+        leader: aim.leader.as_ref().map(NodeId::to_string),
+        hit_leader: aim.hit_leader,
+        hit_majority: aim.hit_majority,
+        proof: effect.proof,
+        error: None,
+    }
+}
