@@ -3,12 +3,10 @@
 
 use crate::{RunArgs, daemon, leftovers};
 use anyhow::{Context, Result, bail};
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::ErrorKind::{ConnectionRefused, NotFound};
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 use tokio::net::UnixStream;
 
@@ -48,40 +46,29 @@ async fn start(args: &RunArgs, dir: &Path) -> Result<UnixStream> {
         Err(error) => return UnixStream::connect(&socket).await.map_err(|_| error),
     };
     let is_new = !dir.exists();
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .with_context(|| dir.display().to_string())?;
+    leftovers::make_private(dir)?;
     let log = dir.join(leftovers::LOG);
     let log = File::options()
         .create(true)
         .append(true)
         .open(&log)
         .with_context(|| log.display().to_string())?;
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = args.command("serve")?;
     command
-        .arg("serve")
-        .args(args.words())
         .current_dir(dir)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
-        .stderr(log)
-        // The signals of the connection's terminal and group are not for it.
-        .process_group(0);
-    testbed::process::close_files_on_exec(&mut command);
+        .stderr(log);
     drop(held);
     let mut child = command.spawn()?;
     let end = Instant::now() + START_LIMIT;
     loop {
+        let ended = child.try_wait()?;
+        // Also if it has ended: another connection's may have been faster.
         if let Ok(stream) = UnixStream::connect(&socket).await {
             return Ok(stream);
         }
-        if let Some(status) = child.try_wait()? {
-            // Another connection's may have been faster.
-            if let Ok(stream) = UnixStream::connect(&socket).await {
-                return Ok(stream);
-            }
+        if let Some(status) = ended {
             let said = testbed::files::read(&dir.join(leftovers::LOG), None, 2_000)?;
             let said = String::from_utf8_lossy(&said);
             if is_new {

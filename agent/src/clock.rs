@@ -6,11 +6,11 @@
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_gettime, clock_settime};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::fs::{self};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
-use testbed::files::at;
+use testbed::files::{at, write_synced};
 use testbed::{Error, Result, process};
 
 /// In the folder of a run, while the clock is wrong.
@@ -74,12 +74,7 @@ pub fn set(dir: &Path, ahead_ms: i64) -> Result<()> {
                 ahead_of_boot_ns: now(ClockId::CLOCK_REALTIME)? - now(ClockId::CLOCK_BOOTTIME)?,
             };
             let text = serde_json::to_vec(&right).map_err(|error| at(&path)(error.into()))?;
-            let write = || {
-                let mut file = File::create(&path)?;
-                file.write_all(&text)?;
-                file.sync_all()
-            };
-            write().map_err(at(&path))?;
+            write_synced(&path, &text)?;
             right
         }
     };

@@ -11,6 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use testbed::files::at;
 use testbed::remote::protocol::{
     AgentAnswer, Ask, LINE_MOST, Refusal, Reply, Request, SILENCE_MOST,
 };
@@ -18,8 +19,8 @@ use testbed::{Error, Result};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{Mutex, watch};
-use tokio::time::Instant;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{Instant, timeout};
 
 /// In the folder of a run.
 pub fn socket(dir: &Path) -> PathBuf {
@@ -31,9 +32,9 @@ struct Daemon {
     /// When each controller was heard last, by the number of its connection. A connection may stay open for hours when
     /// the other side is long gone.
     heard: parking_lot::Mutex<BTreeMap<u64, Instant>>,
-    /// When any controller was heard last.
-    last_heard: watch::Sender<Instant>,
-    leaving: watch::Sender<bool>,
+    /// Told whenever any controller is heard.
+    any_heard: Notify,
+    leaving: Notify,
 }
 
 /// Why the agent left.
@@ -48,18 +49,14 @@ pub enum Left {
 /// Serves until it is told to leave, or nobody has been heard for so long.
 pub async fn serve(dir: &Path, patience: Duration) -> Result<Left> {
     let path = socket(dir);
-    let at = |source| Error::Io {
-        what: path.display().to_string(),
-        source,
-    };
-    let listener = UnixListener::bind(&path).map_err(at)?;
+    let listener = UnixListener::bind(&path).map_err(at(&path))?;
     // Whoever can connect is root.
-    std::fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(at)?;
+    std::fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(at(&path))?;
     let daemon = Arc::new(Daemon {
         host: Host::new(dir.to_owned())?,
         heard: Default::default(),
-        last_heard: watch::Sender::new(Instant::now()),
-        leaving: watch::Sender::new(false),
+        any_heard: Notify::new(),
+        leaving: Notify::new(),
     });
     let accepting = tokio::spawn(accept(listener, daemon.clone()));
     let mut terminated = signal(SignalKind::terminate()).map_err(|source| Error::Io {
@@ -67,7 +64,7 @@ pub async fn serve(dir: &Path, patience: Duration) -> Result<Left> {
         source,
     })?;
     let why = tokio::select! {
-        () = daemon.told_to_leave() => Left::Told,
+        () = daemon.leaving.notified() => Left::Told,
         () = daemon.left_alone(patience) => Left::Alone,
         _ = terminated.recv() => Left::Terminated,
     };
@@ -82,23 +79,9 @@ pub async fn serve(dir: &Path, patience: Duration) -> Result<Left> {
 }
 
 impl Daemon {
-    async fn told_to_leave(&self) {
-        // The sender is ours, so the channel can't be closed.
-        let _ = self.leaving.subscribe().wait_for(|leaving| *leaving).await;
-    }
-
     /// Ends when no controller has been heard for so long.
     async fn left_alone(&self, patience: Duration) {
-        let mut last_heard = self.last_heard.subscribe();
-        loop {
-            let until = *last_heard.borrow_and_update() + patience;
-            if tokio::time::timeout_at(until, last_heard.changed())
-                .await
-                .is_err()
-            {
-                return;
-            }
-        }
+        while timeout(patience, self.any_heard.notified()).await.is_ok() {}
     }
 
     /// Something came over a connection.
@@ -107,7 +90,7 @@ impl Daemon {
         let mut heard = self.heard.lock();
         if hello || heard.contains_key(&connection) {
             heard.insert(connection, now);
-            self.last_heard.send_replace(now);
+            self.any_heard.notify_one();
         }
     }
 
@@ -180,7 +163,7 @@ async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
                 let _ = to.lock().await.write_all(&text).await;
             }
             if leave {
-                daemon.leaving.send_replace(true);
+                daemon.leaving.notify_one();
             }
         });
     }

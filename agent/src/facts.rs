@@ -8,15 +8,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::Duration;
 use testbed::remote::protocol::{Clocks, Facts, VERSION};
-use testbed::{Error, NodeId, Result, process};
+use testbed::{NodeId, Result, files, process};
 
 /// `is_first`: nothing of the run was here before.
 pub fn of(dir: &Path, is_first: bool) -> Result<Facts> {
     let root = nix::unistd::geteuid().is_root();
-    let space = statvfs(dir).map_err(|errno| Error::Io {
-        what: dir.display().to_string(),
-        source: errno.into(),
-    })?;
+    let space = statvfs(dir).map_err(|errno| files::at(dir)(errno.into()))?;
     let no_rights = || Some("the agent does not run as root".to_owned());
     Ok(Facts {
         version: VERSION,

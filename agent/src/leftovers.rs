@@ -64,16 +64,18 @@ pub fn hold(base: &Path, run: &str) -> Result<Flock<File>> {
 /// The same, where the base may not be there yet, or go with the agent that is waited for.
 pub fn hold_or_make(base: &Path, run: &str) -> Result<Flock<File>> {
     loop {
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(base)
-            .with_context(|| base.display().to_string())?;
+        make_private(base)?;
         match hold(base, run) {
             Err(error) if is_not_found(&error) => {}
             held => return held,
         }
     }
+}
+
+/// A folder for its owner alone, with those above it.
+pub fn make_private(folder: &Path) -> Result<()> {
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    made.with_context(|| folder.display().to_string())
 }
 
 fn is_not_found(error: &anyhow::Error) -> bool {
@@ -183,19 +185,14 @@ fn is_ours(dir: &Path) -> bool {
 }
 
 fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<()> {
-    match Agent::of(dir) {
-        Some(agent) => match agent.leave(dir)? {
-            Leaving::Gone => healed.agents.push(name.to_owned()),
-            Leaving::Goes => {
-                healed.running.push(name.to_owned());
-                return Ok(());
-            }
-        },
-        None if is_starting(base, dir, name) => {
+    let left = Agent::of(dir).map(|agent| agent.leave(dir)).transpose()?;
+    match left {
+        Some(true) => healed.agents.push(name.to_owned()),
+        None if !is_starting(base, dir, name) => {}
+        _ => {
             healed.running.push(name.to_owned());
             return Ok(());
         }
-        None => {}
     }
     healed.ended.extend(journal::end_left(dir)?);
     clock::set(dir, 0)?;
@@ -268,52 +265,23 @@ impl Agent {
             .map_err(|refusal| anyhow!("the agent refuses: {refusal:?}"))
     }
 
-    /// Waits until it is gone, unless a controller has it. One that does not leave is ended.
-    fn leave(mut self, dir: &Path) -> Result<Leaving> {
-        let process = self.process()?;
-        match self.ask(Ask::Controllers) {
-            Ok(AgentAnswer::Number(1..)) => return Ok(Leaving::Goes),
-            // It says nothing any more, or nothing that can be understood.
-            Err(_) => return end(&process),
-            Ok(_) => {}
-        }
-        if self.ask(Ask::Leave).is_err() {
-            return end(&process);
-        }
-        let path = daemon::socket(dir);
-        let limit = Instant::now() + LEAVE_LIMIT;
-        while UnixStream::connect(&path).is_ok() {
-            if Instant::now() >= limit {
-                return end(&process);
-            }
-            std::thread::sleep(LOOK);
-        }
-        Ok(Leaving::Gone)
-    }
-
-    /// Which process it is, from the kernel.
-    fn process(&self) -> Result<Process> {
+    /// Waits until it is gone; false if a controller has it. One that does not leave is ended.
+    fn leave(mut self, dir: &Path) -> Result<bool> {
         let pid = getsockopt(self.lines.get_ref(), PeerCredentials)?.pid();
-        let stat = stat::read(pid).context("the agent has ended")?;
-        Ok(Process {
-            node: NodeId::new("agent"),
-            pid,
-            started: stat.started,
-        })
+        let agent = stat::identify(NodeId::new("agent"), pid).context("the agent has ended")?;
+        let agrees = match self.ask(Ask::Controllers) {
+            Ok(AgentAnswer::Number(1..)) => return Ok(false),
+            Ok(_) => self.ask(Ask::Leave).is_ok(),
+            // It says nothing any more, or nothing that can be understood.
+            Err(_) => false,
+        };
+        let is_gone = || UnixStream::connect(daemon::socket(dir)).is_err();
+        if !(agrees && process::within(LEAVE_LIMIT, LOOK, is_gone)) {
+            process::end_foreign(&agent, Duration::ZERO)
+                .with_context(|| format!("the agent, process {pid}"))?;
+        }
+        Ok(true)
     }
-}
-
-/// What came of telling an agent to leave.
-enum Leaving {
-    Gone,
-    /// Its controller is there.
-    Goes,
-}
-
-fn end(agent: &Process) -> Result<Leaving> {
-    process::end_foreign(agent, Duration::ZERO)
-        .with_context(|| format!("the agent, process {}", agent.pid))?;
-    Ok(Leaving::Gone)
 }
 
 /// Whether the run has the host though no agent of it can be spoken to yet. An agent was killed, and its watcher undoes what

@@ -20,7 +20,7 @@ mod watch;
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use daemon::Left;
-use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -48,16 +48,10 @@ enum Command {
     },
     /// Be the agent of a run
     #[command(hide = true)]
-    Serve {
-        #[command(flatten)]
-        place: RunArgs,
-    },
+    Serve(RunArgs),
     /// Wait for the end of the agent of a run, and undo what it leaves
     #[command(hide = true)]
-    Watch {
-        #[command(flatten)]
-        place: RunArgs,
-    },
+    Watch(RunArgs),
     /// Make a folder of the packed files on standard input
     #[command(hide = true)]
     Receive { folder: PathBuf },
@@ -96,13 +90,14 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
-    /// For another process of this program.
-    fn words(&self) -> Vec<OsString> {
-        let patience = self.patience.to_string();
-        let mut words: Vec<OsString> = vec!["--base".into(), (&self.base).into()];
-        words.extend(["--run", &self.run, "--patience", &patience].map(OsString::from));
-        words.extend(self.keep_programs.then(|| "--keep-programs".into()));
-        words
+    /// Another process of this program for the same run. Signals to this one's terminal and group are not for it.
+    fn command(&self, name: &str) -> Result<std::process::Command> {
+        let mut command = std::process::Command::new(std::env::current_exe()?);
+        command.args([name, "--base"]).arg(&self.base);
+        command.args(["--run", &self.run, "--patience", &self.patience.to_string()]);
+        command.args(self.keep_programs.then_some("--keep-programs"));
+        testbed::process::close_files_on_exec(command.process_group(0));
+        Ok(command)
     }
 }
 
@@ -138,7 +133,7 @@ fn run() -> Result<()> {
             // A read of standard input that still waits would hold up the end of the runtime.
             std::process::exit(i32::from(ended.is_err()))
         }
-        Command::Serve { place } => {
+        Command::Serve(place) => {
             tracing_subscriber::fmt().with_ansi(false).init();
             let _held = leftovers::hold(&place.base, &place.run)?;
             let dir = leftovers::run_folder(&place.base, &place.run)?;
@@ -164,7 +159,7 @@ fn run() -> Result<()> {
         Command::InContainer { container, command } => {
             std::process::exit(testbed::container::run(&container, &command).into())
         }
-        Command::Watch { place } => watch::watch(&place),
+        Command::Watch(place) => watch::watch(&place),
         Command::Heal {
             base,
             keep_programs,

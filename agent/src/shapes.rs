@@ -5,11 +5,11 @@
 //! An interface that has a discipline of somebody else's is left alone.
 
 use crate::tools;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use testbed::{Error, LinkQuality, NodeId, Result};
 
 /// Of the discipline that is ours.
@@ -48,7 +48,7 @@ impl Shapes {
             .zip(self.peers.get(peer))
             .ok_or_else(|| Error::Failed(format!("there is no link to {peer}")))?;
         let interface = interface(address)?;
-        let mut all = self.bands.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.bands.lock();
         let bands = all.entry(interface.clone()).or_default();
         let root = root(&disciplines(&interface)?);
         if root != Root::Ours {
@@ -172,7 +172,7 @@ impl Bands {
 
 /// Takes our disciplines off all interfaces. Idempotent.
 pub fn heal() -> Result<()> {
-    let all: Vec<Discipline> = match tools::run("tc", &["-j", "qdisc", "show"], "") {
+    let all: Vec<Discipline> = match tc(&["-j", "qdisc", "show"]) {
         Ok(listed) => parse(&listed)?,
         // Where there is no tc, none of ours can be.
         Err(Error::Unsupported(_)) => return Ok(()),
@@ -267,11 +267,7 @@ fn root(disciplines: &[Discipline]) -> Root {
 }
 
 fn disciplines(interface: &str) -> Result<Vec<Discipline>> {
-    parse(&tools::run(
-        "tc",
-        &["-j", "qdisc", "show", "dev", interface],
-        "",
-    )?)
+    parse(&tc(&["-j", "qdisc", "show", "dev", interface])?)
 }
 
 fn parse(listed: &str) -> Result<Vec<Discipline>> {

@@ -5,9 +5,8 @@
 use crate::{RunArgs, leftovers};
 use anyhow::{Context, Result};
 use std::io::{Read, Write};
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Stdio};
+use std::time::Duration;
 
 /// How often the folder is looked for that `heal` may remove.
 const LOOK: Duration = Duration::from_secs(1);
@@ -20,15 +19,8 @@ pub struct Watcher(Child);
 
 impl Watcher {
     pub fn start(args: &RunArgs) -> Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command
-            .arg("watch")
-            .args(args.words())
-            .stdin(Stdio::piped())
-            // What is sent to the agent's group is not for it.
-            .process_group(0);
-        testbed::process::close_files_on_exec(&mut command);
-        Ok(Self(command.spawn().context("start the watcher")?))
+        let watcher = args.command("watch")?.stdin(Stdio::piped()).spawn();
+        Ok(Self(watcher.context("start the watcher")?))
     }
 
     /// There is nothing left to undo.
@@ -57,10 +49,7 @@ pub fn watch(args: &RunArgs) -> Result<()> {
     if dir.exists() {
         drop(held);
         // The controller may go on with another agent, which needs the data of its servers.
-        let end = Instant::now() + Duration::from(args.patience);
-        while dir.exists() && Instant::now() < end {
-            std::thread::sleep(LOOK);
-        }
+        testbed::process::within(args.patience.into(), LOOK, || !dir.exists());
         held = match leftovers::hold(&args.base, &args.run) {
             Ok(held) => held,
             // Another agent has the host, or nothing is left of the base.

@@ -33,7 +33,6 @@ impl Null {
 #[async_trait]
 impl Client for NullClient {
     async fn invoke(&mut self, op: &Op, _deadline: Duration) -> Outcome {
-        // A panic can't leave the store half changed, so a poisoned lock is as good as a healthy one.
         let mut store = self.store.lock();
         match store.apply(op) {
             Ok(ret) => Outcome::Ok(ret),

@@ -17,14 +17,9 @@ const STOP_LIMIT: Duration = Duration::from_secs(5);
 pub struct Processes {
     /// For messages.
     system: &'static str,
-    table: Mutex<Table>,
-}
-
-#[derive(Default)]
-struct Table {
-    servers: BTreeMap<NodeId, Server>,
+    servers: Mutex<BTreeMap<NodeId, Server>>,
     /// Also of servers that have ended.
-    logs: BTreeMap<NodeId, BTreeSet<PathBuf>>,
+    logs: Mutex<BTreeMap<NodeId, BTreeSet<PathBuf>>>,
 }
 
 #[derive(Clone)]
@@ -38,12 +33,15 @@ struct Server {
 
 impl Processes {
     pub fn of(system: &'static str) -> Self {
-        let table = Mutex::default();
-        Self { system, table }
+        Self {
+            system,
+            servers: Mutex::default(),
+            logs: Mutex::default(),
+        }
     }
 
     fn server(&self, node: &NodeId) -> Option<Server> {
-        self.table.lock().servers.get(node).cloned()
+        self.servers.lock().get(node).cloned()
     }
 
     /// The server of a node, if it was started and not forgotten.
@@ -53,33 +51,23 @@ impl Processes {
 
     /// To be told when a server was ended from outside.
     pub fn forget(&self, node: &NodeId) {
-        self.table.lock().servers.remove(node);
+        self.servers.lock().remove(node);
     }
 
     pub fn clear(&self) {
-        *self.table.lock() = Table::default();
+        self.servers.lock().clear();
+        self.logs.lock().clear();
     }
 
     /// What the servers of a node have logged to.
     pub fn logs(&self, node: &NodeId) -> Vec<PathBuf> {
-        let table = self.table.lock();
-        table
-            .logs
-            .get(node)
-            .into_iter()
-            .flatten()
-            .cloned()
-            .collect()
+        Vec::from_iter(self.logs.lock().get(node).into_iter().flatten().cloned())
     }
 
     /// One more log of a node, such as a helper's.
     pub(crate) fn add_log(&self, node: &NodeId, log: PathBuf) {
-        self.table
-            .lock()
-            .logs
-            .entry(node.clone())
-            .or_default()
-            .insert(log);
+        let mut logs = self.logs.lock();
+        logs.entry(node.clone()).or_default().insert(log);
     }
 
     /// Starts the server of a node; an error if one runs there, or if it ends at once.
@@ -96,7 +84,7 @@ impl Processes {
         let earlier = length(&program.log);
         let process = node.spawn(program).await?;
         self.adopt(node, process.clone(), program.log.clone());
-        if let Some(server) = self.table.lock().servers.get_mut(id) {
+        if let Some(server) = self.servers.lock().get_mut(id) {
             server.earlier = earlier;
         }
         match self.exit_report(id).await {
@@ -107,23 +95,14 @@ impl Processes {
 
     /// Takes in a server that runs already.
     pub fn adopt(&self, node: &Arc<dyn Node>, process: Process, log: PathBuf) {
-        let id = node.id().clone();
-        let mut table = self.table.lock();
-        table
-            .logs
-            .entry(id.clone())
-            .or_default()
-            .insert(log.clone());
-        let node = Arc::clone(node);
-        table.servers.insert(
-            id,
-            Server {
-                node,
-                process,
-                log,
-                earlier: 0,
-            },
-        );
+        self.add_log(node.id(), log.clone());
+        let server = Server {
+            node: Arc::clone(node),
+            process,
+            log,
+            earlier: 0,
+        };
+        self.servers.lock().insert(node.id().clone(), server);
     }
 
     /// Ends the server of a node in an orderly way, if one runs; an error after a bound.

@@ -11,9 +11,12 @@
 //! finds the kept connection closed *before the first byte of a request was written*, it opens another; the server never
 //! sees such a request twice.
 
-use crate::{Error, Result};
-use checker::{Op, Outcome, Reason};
+use crate::Error;
+use checker::{Op, Outcome, Reason, Ret};
+use std::fmt::Display;
+use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::net::TcpStream;
 
 /// A server that runs accepts at once; one that does not within this time will not.
 pub(crate) const CONNECT_LIMIT: Duration = Duration::from_millis(500);
@@ -30,6 +33,24 @@ pub enum Failure {
 }
 
 impl Failure {
+    pub(crate) fn definite(why: impl Display) -> Self {
+        Self::Definite(Reason::new(why.to_string()))
+    }
+
+    pub(crate) fn indefinite(why: impl Display) -> Self {
+        Self::Indefinite(Reason::new(why.to_string()))
+    }
+
+    /// An answer that can't be read tells nothing of what was done.
+    pub(crate) fn bad_answer(why: impl Display) -> Self {
+        Self::indefinite(format!("bad-answer: {why}"))
+    }
+
+    pub(crate) fn reason(self) -> Reason {
+        let (Self::Definite(reason) | Self::Indefinite(reason)) = self;
+        reason
+    }
+
     /// What that makes of an operation whose last request it was.
     pub(crate) fn outcome(self, op: &Op) -> Outcome {
         match self {
@@ -39,8 +60,32 @@ impl Failure {
     }
 }
 
+/// What became of an operation, by its last request.
+pub(crate) fn outcome(op: &Op, given: Result<Ret, Failure>) -> Outcome {
+    given.map_or_else(|failure| failure.outcome(op), Outcome::Ok)
+}
+
+/// Only a connection that was not made proves that nothing was sent.
+pub(crate) async fn connect(server: SocketAddr, limit: Duration) -> Result<TcpStream, Failure> {
+    let made = tokio::time::timeout(limit.min(CONNECT_LIMIT), TcpStream::connect(server)).await;
+    made.map_err(|_| Failure::definite("connect: no answer in time"))?
+        .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
+        .map_err(|error| Failure::definite(format!("connect: {error}")))
+}
+
+/// A request and its answer, on a connection that was made.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    talk: impl Future<Output = std::io::Result<T>>,
+) -> Result<T, Failure> {
+    match tokio::time::timeout(limit, talk).await {
+        Ok(ended) => ended.map_err(|error| Failure::indefinite(format!("broken: {error}"))),
+        Err(_) => Err(Failure::indefinite("timeout")),
+    }
+}
+
 /// An HTTP client that keeps at most so many idle connections, and hides nothing.
-pub(crate) fn http(kept: usize) -> Result<reqwest::Client> {
+pub(crate) fn http(kept: usize) -> crate::Result<reqwest::Client> {
     reqwest::Client::builder()
         .retry(reqwest::retry::never())
         .redirect(reqwest::redirect::Policy::none())
@@ -57,24 +102,15 @@ pub(crate) fn http(kept: usize) -> Result<reqwest::Client> {
         .map_err(|error| Error::Failed(format!("HTTP client: {}", root(&error))))
 }
 
-/// Only a connection that was not made proves that nothing was sent.
+/// The same as [`connect`] and [`within`] say, of a request over HTTP.
 pub(crate) fn classify(error: reqwest::Error) -> Failure {
-    if error.is_connect() {
-        let what = if error.is_timeout() {
-            "no answer in time".to_owned()
-        } else {
-            root(&error)
-        };
-        return Failure::Definite(Reason::new(format!("connect: {what}")));
+    match (error.is_connect(), error.is_timeout()) {
+        (true, true) => Failure::definite("connect: no answer in time"),
+        (true, false) => Failure::definite(format!("connect: {}", root(&error))),
+        _ if error.is_builder() => Failure::definite(format!("no request: {}", root(&error))),
+        (false, true) => Failure::indefinite("timeout"),
+        (false, false) => Failure::indefinite(format!("broken: {}", root(&error))),
     }
-    if error.is_builder() {
-        return Failure::Definite(Reason::new(format!("no request: {}", root(&error))));
-    }
-    Failure::Indefinite(if error.is_timeout() {
-        Reason::new("timeout")
-    } else {
-        Reason::new(format!("broken: {}", root(&error)))
-    })
 }
 
 /// The innermost cause, which is the one that says something.

@@ -132,11 +132,7 @@ impl Container {
             None => self.make(&state)?,
         }
         let pid = std::process::id() as i32;
-        let (node, started) = (
-            NodeId::new(self.hostname.as_str()),
-            stat::read(pid)?.started,
-        );
-        inside.push(Process { node, pid, started });
+        inside.push(stat::identify(NodeId::new(self.hostname.as_str()), pid)?);
         list.set_len(0)?;
         list.write_all(&serde_json::to_vec(&(boot, inside))?)
     }

@@ -4,7 +4,7 @@
 use crate::{Error, NodeId, Result};
 
 /// An end of a link, as an index into tables.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct End(usize);
 
 pub(crate) const CONTROLLER: End = End(0);
@@ -100,10 +100,6 @@ impl<T> Pairs<T> {
 
     pub fn get(&self, from: End, to: End) -> &T {
         &self.values[from.0 * self.size + to.0]
-    }
-
-    pub fn get_mut(&mut self, from: End, to: End) -> &mut T {
-        &mut self.values[from.0 * self.size + to.0]
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &T> {

@@ -4,7 +4,6 @@
 use crate::doctor::Ability;
 use crate::{Environment, Error, Result, loopback, netns};
 use serde::{Deserialize, Serialize};
-use std::fmt::Write;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -111,12 +110,7 @@ pub fn by_name(name: &str) -> Option<&'static Description> {
 
 /// All names that `--env` takes, for messages.
 pub fn names() -> String {
-    let mut names = "auto".to_owned();
-    for known in ALL {
-        // Writing into memory can't fail.
-        let _ = write!(names, ", {}", known.name);
-    }
-    names
+    format!("auto, {}", ALL.map(|known| known.name).join(", "))
 }
 
 impl Wanted {

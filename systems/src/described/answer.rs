@@ -12,7 +12,7 @@
 //! A place that is not there has no value. `|unbase64`, `|json` and `|words` read what stands there further;
 //! `|or-zero` takes no value for 0.
 
-use super::template::{Name, Names, Template, listed};
+use super::template::{Name, Names, Template, look_up};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
@@ -21,6 +21,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::OnceLock;
+use wildmatch::WildMatchPattern;
 
 /// Of an answer that is shown in a reason.
 const SHOWN: usize = 120;
@@ -145,6 +146,11 @@ impl Place {
         readings.try_fold(found, |value, reading| reading.of(value))
     }
 
+    /// The same as a text.
+    pub fn text(&self, answer: &ServerAnswer) -> Option<String> {
+        plain(&self.read(answer).ok()?).map(Cow::into_owned)
+    }
+
     /// The same as a whole number.
     pub fn number(&self, answer: &ServerAnswer) -> Option<u64> {
         let value = self.read(answer).ok()?;
@@ -249,20 +255,11 @@ impl FromStr for Place {
                 }
             },
         };
-        let readings = parts.map(|reading| {
-            let known = READINGS.iter().find(|(name, _)| *name == reading);
-            let (_, reading) = known.ok_or_else(|| {
-                format!(
-                    "`{text}`: unknown reading `{reading}`; known: {}",
-                    listed(&READINGS)
-                )
-            })?;
-            Ok(*reading)
-        });
+        let readings = look_up(parts, "reading", &READINGS);
         Ok(Self {
             written: text.to_owned(),
             part,
-            readings: readings.collect::<Result<_, String>>()?,
+            readings: readings.map_err(|unknown| format!("`{text}`: {unknown}"))?,
         })
     }
 }
@@ -286,27 +283,15 @@ impl Conditions {
     /// The first that does not hold, in words.
     pub fn unmet(&self, answer: &ServerAnswer, names: &dyn Names) -> Option<String> {
         let (place, wanted) = self.first_unmet(answer, names)?;
-        let names = WithAnswer { answer, names };
-        let shown = |text: Option<&str>| {
-            text.map_or("nothing".to_owned(), |text| {
-                format!("`{}`", text::shown::short(text, SHOWN))
-            })
+        let names = with_answer(answer, names);
+        let shown = |text: Option<String>| match text {
+            Some(text) => format!("`{}`", text::shown::short(&text, SHOWN)),
+            None => "nothing".to_owned(),
         };
-        let wanted = wanted.iter().map(|wanted| {
-            shown(
-                wanted
-                    .as_ref()
-                    .and_then(|text| text.fill(&names).ok())
-                    .as_deref(),
-            )
-        });
-        let found = place.read(answer).unwrap_or_default();
-        Some(format!(
-            "{} is {}, not {}",
-            place.written,
-            shown(plain(&found).as_deref()),
-            wanted.collect::<Vec<_>>().join(" or ")
-        ))
+        let wanted = wanted.iter().map(|text| text.as_ref()?.fill(&names).ok());
+        let wanted = Vec::from_iter(wanted.map(shown)).join(" or ");
+        let found = shown(place.text(answer));
+        Some(format!("{} is {found}, not {wanted}", place.written))
     }
 
     fn first_unmet(
@@ -314,7 +299,7 @@ impl Conditions {
         answer: &ServerAnswer,
         names: &dyn Names,
     ) -> Option<&(Place, Vec<Option<Template>>)> {
-        let names = WithAnswer { answer, names };
+        let names = with_answer(answer, names);
         self.0.iter().find(|(place, wanted)| {
             let Ok(found) = place.read(answer) else {
                 return true;
@@ -333,36 +318,16 @@ impl Conditions {
 
 /// Whether a text is the wanted one, in which `*` stands for anything.
 fn matches(wanted: &str, found: &str) -> bool {
-    let Some((before, mut rest)) = wanted.split_once('*') else {
-        return wanted == found;
-    };
-    let Some(mut found) = found.strip_prefix(before) else {
-        return false;
-    };
-    while let Some((part, after)) = rest.split_once('*') {
-        let Some(at) = found.find(part) else {
-            return false;
-        };
-        found = &found[at + part.len()..];
-        rest = after;
-    }
-    found.ends_with(rest)
+    // There is no wildcard for a single character: U+FFFF is none.
+    WildMatchPattern::<'*', '\u{ffff}'>::new(wanted).matches(found)
 }
 
 /// What other names stand for, and places of an answer.
-struct WithAnswer<'a> {
-    answer: &'a ServerAnswer,
-    names: &'a dyn Names,
-}
-
-impl Names for WithAnswer<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
-        if let Some(value) = self.names.value(name) {
-            return Some(value);
-        }
-        let place: Place = name.name.parse().ok()?;
-        let found = place.read(self.answer).ok()?;
-        plain(&found).map(|text| Cow::Owned(text.into_owned()))
+fn with_answer(answer: &ServerAnswer, names: &dyn Names) -> impl Names {
+    move |name: &Name| {
+        names
+            .owned(name)
+            .or_else(|| name.name.parse::<Place>().ok()?.text(answer))
     }
 }
 

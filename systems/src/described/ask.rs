@@ -4,15 +4,16 @@ use super::answer::{Conditions, Place, ServerAnswer};
 use super::body::Body;
 use super::redis;
 use super::subscription::{Events, Subscription};
-use super::template::{Check, Names, Template};
-use crate::request::{CONNECT_LIMIT, Failure, classify};
-use checker::Reason;
+use super::template::{Check, Name, Names, Template, fill_all};
+use crate::request::{Failure, classify, connect, within};
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// Of an answer over plain TCP.
 const MOST_TEXT: u64 = 1 << 20;
@@ -96,6 +97,15 @@ impl Ask {
             .collect()
     }
 
+    /// The names that it gives to its own parts, before all others.
+    fn scope(&self, names: &dyn Names) -> Result<impl Names, String> {
+        let mut own = BTreeMap::new();
+        for (name, template) in &self.names {
+            own.insert(name, template.fill(names)?);
+        }
+        Ok(move |name: &Name| own.get(&name.name).cloned().or_else(|| names.owned(name)))
+    }
+
     /// Checks that it can be sent, and every name in it.
     pub fn check(&self, known: Check<'_>) -> Result<(), String> {
         match self.methods().as_slice() {
@@ -114,7 +124,7 @@ impl Ask {
                     .into(),
             );
         }
-        let local = |name: &super::template::Name| match self.names.contains_key(&name.name) {
+        let local = |name: &Name| match self.names.contains_key(&name.name) {
             true => Ok(()),
             false => known(name),
         };
@@ -143,7 +153,7 @@ impl Ask {
         port: u16,
         names: &dyn Names,
     ) -> Result<String, String> {
-        let scope = Local::new(&self.names, names)?;
+        let scope = self.scope(names)?;
         let port = self.port.unwrap_or(port);
         let (program, mut rest) = match self.methods().first() {
             Some(Method::Http(method, path)) => (
@@ -158,7 +168,7 @@ impl Ask {
             }
             _ => (
                 format!("redis-cli -h {host} -p {port}"),
-                words(&self.redis, &scope)?,
+                fill_all(&self.redis, &scope)?,
             ),
         };
         for (name, value) in &self.headers {
@@ -181,20 +191,15 @@ impl Ask {
 
     /// The request in a line, for people.
     pub fn shown(&self, names: &dyn Names) -> Result<String, String> {
-        let scope = Local::new(&self.names, names)?;
+        let scope = self.scope(names)?;
         Ok(match self.methods().first() {
-            Some(Method::Http(method, path)) => {
-                let body = self
-                    .body
-                    .as_ref()
-                    .map(|body| body.fill(&scope))
-                    .transpose()?;
-                let body = body.map(|body| format!(" {}", body.0)).unwrap_or_default();
-                format!("{method} {}{body}", path.fill(&scope)?)
-            }
+            Some(Method::Http(method, path)) => match &self.body {
+                Some(body) => format!("{method} {} {}", path.fill(&scope)?, body.fill(&scope)?.0),
+                None => format!("{method} {}", path.fill(&scope)?),
+            },
             Some(Method::Tcp(text)) => text.fill(&scope)?,
-            Some(Method::Words(texts)) => words(texts, &scope)?.join(" "),
-            _ => words(&self.redis, &scope)?.join(" "),
+            Some(Method::Words(texts)) => fill_all(texts, &scope)?.join(" "),
+            _ => fill_all(&self.redis, &scope)?.join(" "),
         })
     }
 
@@ -208,7 +213,7 @@ impl Ask {
         let Some(Method::Http(method, path)) = self.methods().into_iter().next() else {
             return Ok(None);
         };
-        let scope = Local::new(&self.names, names).map_err(unsent)?;
+        let scope = self.scope(names).map_err(unsent)?;
         let url = format!("http://{server}{}", path.fill(&scope).map_err(unsent)?);
         let mut request = connections.http.request(method, url);
         if let Some(body) = &self.body {
@@ -235,14 +240,14 @@ impl Ask {
             let text = response.text().await.map_err(classify)?;
             return Ok(ServerAnswer::of_text(Some(status), text));
         }
-        let scope = Local::new(&self.names, names).map_err(unsent)?;
+        let scope = self.scope(names).map_err(unsent)?;
         match self.methods().first() {
             Some(Method::Tcp(text)) => {
                 let text = text.fill(&scope).map_err(unsent)?;
                 exchange(server, &text, limit).await
             }
             _ => {
-                let words = words(&self.redis, &scope).map_err(unsent)?;
+                let words = fill_all(&self.redis, &scope).map_err(unsent)?;
                 redis::ask(&mut connections.redis, server, &words, limit).await
             }
         }
@@ -250,7 +255,7 @@ impl Ask {
 
     /// What the client program is asked.
     pub(super) fn client_words(&self, names: &dyn Names) -> Result<Vec<String>, String> {
-        words(&self.client, &Local::new(&self.names, names)?)
+        fill_all(&self.client, &self.scope(names)?)
     }
 
     /// Whether the answer says that it was done.
@@ -268,11 +273,7 @@ impl Ask {
 }
 
 fn unsent(error: String) -> Failure {
-    Failure::Definite(Reason::new(format!("unsupported: {error}")))
-}
-
-fn words(texts: &[Template], names: &dyn Names) -> Result<Vec<String>, String> {
-    texts.iter().map(|text| text.fill(names)).collect()
+    Failure::definite(format!("unsupported: {error}"))
 }
 
 /// Sends a text and takes what comes until the server closes the connection.
@@ -286,30 +287,9 @@ async fn exchange(
         stream.write_all(text.as_bytes()).await?;
         let mut answer = Vec::new();
         stream.take(MOST_TEXT).read_to_end(&mut answer).await?;
-        Ok::<_, std::io::Error>(answer)
+        Ok(String::from_utf8_lossy(&answer).into_owned())
     };
-    match tokio::time::timeout(limit, talk).await {
-        Err(_) => Err(Failure::Indefinite(Reason::new("timeout"))),
-        Ok(Err(error)) => Err(Failure::Indefinite(Reason::new(format!("broken: {error}")))),
-        Ok(Ok(answer)) => {
-            let text = String::from_utf8_lossy(&answer).into_owned();
-            Ok(ServerAnswer::of_text(None, text))
-        }
-    }
-}
-
-/// Only a connection that was not made proves that nothing was sent.
-pub(crate) async fn connect(server: SocketAddr, limit: Duration) -> Result<TcpStream, Failure> {
-    let connecting = TcpStream::connect(server);
-    let why = match tokio::time::timeout(limit.min(CONNECT_LIMIT), connecting).await {
-        Ok(Ok(stream)) => match stream.set_nodelay(true) {
-            Ok(()) => return Ok(stream),
-            Err(error) => error.to_string(),
-        },
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "no answer in time".into(),
-    };
-    Err(Failure::Definite(Reason::new(format!("connect: {why}"))))
+    Ok(ServerAnswer::of_text(None, within(limit, talk).await?))
 }
 
 impl Connections {
@@ -328,33 +308,6 @@ impl Connections {
     }
 }
 
-/// The names that a request gives to its own parts, before all others.
-struct Local<'a> {
-    own: BTreeMap<&'a str, String>,
-    names: &'a dyn Names,
-}
-
-impl<'a> Local<'a> {
-    fn new(own: &'a BTreeMap<String, Template>, names: &'a dyn Names) -> Result<Self, String> {
-        let own = own
-            .iter()
-            .map(|(name, template)| Ok((name.as_str(), template.fill(names)?)));
-        Ok(Self {
-            own: own.collect::<Result<_, String>>()?,
-            names,
-        })
-    }
-}
-
-impl Names for Local<'_> {
-    fn value(&self, name: &super::template::Name) -> Option<std::borrow::Cow<'_, str>> {
-        match self.own.get(name.name.as_str()) {
-            Some(text) => Some(text.into()),
-            None => self.names.value(name),
-        }
-    }
-}
-
 impl<T> Default for Several<T> {
     fn default() -> Self {
         Self(Vec::new())
@@ -363,28 +316,24 @@ impl<T> Default for Several<T> {
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Several<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Either<T>(std::marker::PhantomData<T>);
-        impl<'de, T: Deserialize<'de>> serde::de::Visitor<'de> for Either<T> {
-            type Value = Several<T>;
+        struct Either<T>(PhantomData<T>);
+
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
+            type Value = Vec<T>;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("one, or a list")
             }
-            fn visit_map<A: serde::de::MapAccess<'de>>(
-                self,
-                map: A,
-            ) -> Result<Several<T>, A::Error> {
-                let one = T::deserialize(serde::de::value::MapAccessDeserializer::new(map))?;
-                Ok(Several(vec![one]))
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Vec<T>, A::Error> {
+                Ok(vec![T::deserialize(MapAccessDeserializer::new(map))?])
             }
-            fn visit_seq<A: serde::de::SeqAccess<'de>>(
-                self,
-                list: A,
-            ) -> Result<Several<T>, A::Error> {
-                let all = Vec::deserialize(serde::de::value::SeqAccessDeserializer::new(list))?;
-                Ok(Several(all))
+
+            fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Vec<T>, A::Error> {
+                Vec::deserialize(SeqAccessDeserializer::new(list))
             }
         }
-        deserializer.deserialize_any(Either(std::marker::PhantomData))
+
+        deserializer.deserialize_any(Either(PhantomData)).map(Self)
     }
 }

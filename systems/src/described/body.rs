@@ -6,24 +6,23 @@ use serde_json::{Map, Value};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
-    Text(Template),
-    Json(Node),
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum Node {
     /// As it stands in the description: a number, true, false or null.
     Plain(Value),
     Text(Template),
-    List(Vec<Node>),
-    Map(Vec<(Template, Node)>),
+    List(Vec<Body>),
+    Map(Vec<(Template, Body)>),
 }
 
 impl Body {
     pub fn check(&self, known: Check<'_>) -> Result<(), String> {
         match self {
+            Body::Plain(_) => Ok(()),
             Body::Text(text) => text.check(known),
-            Body::Json(node) => node.check(known),
+            Body::List(items) => items.iter().try_for_each(|item| item.check(known)),
+            Body::Map(fields) => fields.iter().try_for_each(|(name, node)| {
+                name.check(known)?;
+                node.check(known)
+            }),
         }
     }
 
@@ -31,36 +30,22 @@ impl Body {
     pub fn fill(&self, names: &dyn Names) -> Result<(String, &'static str), String> {
         Ok(match self {
             Body::Text(text) => (text.fill(names)?, "text/plain; charset=utf-8"),
-            Body::Json(node) => (node.fill(names)?.to_string(), "application/json"),
+            structure => (structure.json(names)?.to_string(), "application/json"),
         })
     }
-}
 
-impl Node {
-    fn check(&self, known: Check<'_>) -> Result<(), String> {
-        match self {
-            Node::Plain(_) => Ok(()),
-            Node::Text(text) => text.check(known),
-            Node::List(items) => items.iter().try_for_each(|item| item.check(known)),
-            Node::Map(fields) => fields.iter().try_for_each(|(name, node)| {
-                name.check(known)?;
-                node.check(known)
-            }),
-        }
-    }
-
-    fn fill(&self, names: &dyn Names) -> Result<Value, String> {
+    fn json(&self, names: &dyn Names) -> Result<Value, String> {
         Ok(match self {
-            Node::Plain(value) => value.clone(),
-            Node::Text(text) => text.fill_json(names)?,
-            Node::List(items) => {
-                let items = items.iter().map(|item| item.fill(names));
+            Body::Plain(value) => value.clone(),
+            Body::Text(text) => text.fill_json(names)?,
+            Body::List(items) => {
+                let items = items.iter().map(|item| item.json(names));
                 Value::Array(items.collect::<Result<_, _>>()?)
             }
-            Node::Map(fields) => {
+            Body::Map(fields) => {
                 let fields = fields
                     .iter()
-                    .map(|(name, node)| Ok((name.fill(names)?, node.fill(names)?)));
+                    .map(|(name, node)| Ok((name.fill(names)?, node.json(names)?)));
                 Value::Object(fields.collect::<Result<Map<_, _>, String>>()?)
             }
         })
@@ -69,27 +54,23 @@ impl Node {
     fn of(value: &serde_yaml::Value) -> Result<Self, serde_yaml::Error> {
         use serde_yaml::Value as Yaml;
         Ok(match value {
-            Yaml::String(_) => Node::Text(Template::deserialize(value)?),
+            Yaml::String(_) => Body::Text(Template::deserialize(value)?),
             Yaml::Sequence(items) => {
-                Node::List(items.iter().map(Node::of).collect::<Result<_, _>>()?)
+                Body::List(items.iter().map(Body::of).collect::<Result<_, _>>()?)
             }
             Yaml::Mapping(fields) => {
                 let fields = fields
                     .iter()
-                    .map(|(name, value)| Ok((Template::deserialize(name)?, Node::of(value)?)));
-                Node::Map(fields.collect::<Result<_, serde_yaml::Error>>()?)
+                    .map(|(name, value)| Ok((Template::deserialize(name)?, Body::of(value)?)));
+                Body::Map(fields.collect::<Result<_, serde_yaml::Error>>()?)
             }
-            other => Node::Plain(Value::deserialize(other)?),
+            other => Body::Plain(Value::deserialize(other)?),
         })
     }
 }
 
 impl<'de> Deserialize<'de> for Body {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let node = Node::of(&serde_yaml::Value::deserialize(deserializer)?);
-        Ok(match node.map_err(de::Error::custom)? {
-            Node::Text(text) => Body::Text(text),
-            node => Body::Json(node),
-        })
+        Self::of(&serde_yaml::Value::deserialize(deserializer)?).map_err(de::Error::custom)
     }
 }

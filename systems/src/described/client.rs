@@ -9,7 +9,7 @@ use super::description::Description;
 use super::on_node::OnNode;
 use super::operations;
 use super::template::{Name, Names};
-use crate::request::Failure;
+use crate::request::{Failure, outcome};
 use crate::{Client, Result};
 use async_trait::async_trait;
 use checker::{Op, Outcome, Reason};
@@ -33,14 +33,8 @@ pub fn supports(description: &Description, op: &Op) -> bool {
     }
     let ask = operations::name(op).and_then(|name| description.operations.get(name));
     // A request can't write nil, unless the description has one that needs no value.
-    ask.is_some_and(|ask| {
-        ask.shown(&OfOperation {
-            op,
-            node: None,
-            deadline: Duration::ZERO,
-        })
-        .is_ok()
-    })
+    let names = names_of(op, &|_: &Name| Some("0".into()), Duration::ZERO);
+    ask.is_some_and(|ask| ask.shown(&names).is_ok())
 }
 
 /// The same for a read of a server's own copy.
@@ -76,20 +70,13 @@ impl RequestClient {
             ));
             return (Outcome::Fail(reason), None);
         };
-        let names = OfOperation {
-            op,
-            node: Some(&self.node),
-            deadline,
-        };
+        let names = names_of(op, &self.node, deadline);
         let server = self.node.server(ask.port);
         if let Some(events) = &ask.events {
             let given = events
                 .watch((ask, op), &mut self.connections, server, &names, deadline)
                 .await;
-            return (
-                given.map_or_else(|failure| failure.outcome(op), Outcome::Ok),
-                None,
-            );
+            return (outcome(op, given), None);
         }
         let answer = ask
             .send(&mut self.connections, server, &names, deadline)
@@ -101,15 +88,11 @@ impl RequestClient {
             }
             Ok(answer) => {
                 let mut refusals = ask.fail.0.iter().chain(&self.description.fail.0);
-                let reason = match refusals.any(|refusal| refusal.hold(answer, &names)) {
-                    true => {
-                        Failure::Definite(Reason::new(format!("refused: {}", answer.in_short())))
-                    }
-                    false => {
-                        Failure::Indefinite(Reason::new(format!("answer: {}", answer.in_short())))
-                    }
+                let failure = match refusals.any(|refusal| refusal.hold(answer, &names)) {
+                    true => Failure::definite(format!("refused: {}", answer.in_short())),
+                    false => Failure::indefinite(format!("answer: {}", answer.in_short())),
                 };
-                reason.outcome(op)
+                failure.outcome(op)
             }
         };
         (outcome, answer.ok())
@@ -126,12 +109,7 @@ impl Client for RequestClient {
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         let ask = operations::name(op).and_then(|name| self.description.operations.get(name));
-        let names = OfOperation {
-            op,
-            node: Some(&self.node),
-            deadline,
-        };
-        let request = ask.and_then(|ask| ask.shown(&names).ok());
+        let request = ask.and_then(|ask| ask.shown(&names_of(op, &self.node, deadline)).ok());
         let (outcome, answer) = self
             .perform(&self.description.operations, op, deadline)
             .await;
@@ -152,26 +130,12 @@ impl Client for RequestClient {
 }
 
 /// What names stand for in the request for an operation.
-struct OfOperation<'a> {
-    op: &'a Op,
-    /// None: only to see whether a request could be made.
-    node: Option<&'a OnNode>,
-    deadline: Duration,
-}
-
-impl Names for OfOperation<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
-        if name.name == "deadline_ms" {
-            return Some(self.deadline.as_millis().to_string().into());
+fn names_of(op: &Op, node: &dyn Names, deadline: Duration) -> impl Names {
+    move |name: &Name| match name.name.as_str() {
+        "deadline_ms" => Some(deadline.as_millis().to_string()),
+        "key" | "value" | "from" | "to" | "owner" => {
+            operations::value(op, &name.name).map(Cow::into_owned)
         }
-        if let Some(value) = operations::value(self.op, &name.name) {
-            return Some(value);
-        }
-        let is_own = ["key", "value", "from", "to", "owner"].contains(&name.name.as_str());
-        match self.node {
-            Some(node) if !is_own => node.value(name),
-            None if !is_own => Some("0".into()),
-            _ => None,
-        }
+        _ => node.owned(name),
     }
 }

@@ -26,7 +26,7 @@ pub struct Deployment {
 pub(super) struct State {
     env: Option<Arc<dyn Environment>>,
     /// Tells this cluster from all others.
-    run: String,
+    pub(super) run: String,
     pub(super) prepared: BTreeSet<NodeId>,
     /// Those whose data was removed: they join a cluster that exists.
     pub(super) wiped: BTreeSet<NodeId>,
@@ -106,7 +106,6 @@ impl Deployment {
             node: Arc::clone(&env.nodes()[position]),
             env,
             number: position + 1,
-            run: self.state.lock().run.clone(),
             target: None,
         })
     }
@@ -122,18 +121,12 @@ impl Deployment {
             state.names.insert(own, id.clone());
         }
         let node_of = |name: String| {
-            let known = state.names.get(&name).cloned();
-            let nodes = state.env.iter().flat_map(|env| env.nodes());
-            let by_address = || {
-                let mut nodes = nodes.filter(|node| node.addr().to_string() == name);
-                nodes.next().map(|node| node.id().clone())
-            };
-            known
-                .or_else(by_address)
-                .map_or(name, |node| node.to_string())
+            let mut nodes = state.env.iter().flat_map(|env| env.nodes());
+            let by_address = || Some(nodes.find(|node| node.addr().to_string() == name)?.id());
+            let node = state.names.get(&name).or_else(by_address);
+            node.map_or(name, NodeId::to_string)
         };
-        let asks = &self.description.server.status.0;
-        let tells = asks.iter().any(|ask| ask.tells.contains_key(&Told::Leader));
+        let tells = self.description.server.tells(Told::Leader);
         status.leader = match status.role.as_str() {
             "leader" => Some(id.to_string()),
             _ if tells => status.leader.map(node_of),

@@ -1,21 +1,25 @@
 //! The file that describes a system: how its servers are run, and how they are spoken to.
 //!
-//! Everything is checked when the file is read: an error names line, field and what is allowed there.
+//! Everything is checked when the file is read (`checks`): an error names line, field and what is allowed there.
 
-use super::answer::{Conditions, Place};
+mod checks;
+mod setting;
+
+pub use setting::{Means, Setting};
+
+use super::answer::Conditions;
 use super::ask::{Ask, Several};
-use super::operations;
+use super::status::Told;
 use super::template::{Name, Template};
 use super::upkeep::Upkeep;
 use crate::maelstrom::{self, Workload};
-use crate::{Error, Result, SettingDoc};
+use crate::{Error, Result};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
-use text::similar;
 use text::yaml::Document;
 
 #[derive(Clone, Debug, Deserialize)]
@@ -26,16 +30,12 @@ pub struct Description {
     #[serde(default)]
     pub about: String,
     /// Versions that the description was tried with.
-    #[serde(default)]
     pub written_for: Option<String>,
     /// The package of Debian that brings its programs.
-    #[serde(default)]
     pub package: Option<String>,
     /// The container image that its programs run in: an archive, an OCI layout or a name.
-    #[serde(default)]
     pub image: Option<String>,
     /// A folder in its place.
-    #[serde(default)]
     pub root: Option<String>,
     /// Where its servers listen for clients.
     #[serde(default)]
@@ -49,14 +49,12 @@ pub struct Description {
     pub server: Server,
     #[serde(default)]
     pub upkeep: BTreeMap<String, Upkeep>,
-    #[serde(default)]
     pub maelstrom: Option<Maelstrom>,
     #[serde(default)]
     pub operations: BTreeMap<String, Ask>,
     /// Reads that a server answers from its own copy of the data, by which replicas are compared.
     #[serde(default)]
     pub own: BTreeMap<String, Ask>,
-    #[serde(default)]
     pub client: Option<ClientProgram>,
     /// How operations look in the store's own client.
     #[serde(default)]
@@ -73,47 +71,6 @@ pub struct Description {
     /// Files that come with a shipped description: the client program runs in a folder that has them.
     #[serde(skip)]
     pub files: &'static [(&'static str, &'static str)],
-}
-
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Setting {
-    pub default: Template,
-    /// An environment variable that gives the default, where it is set.
-    #[serde(default)]
-    pub variable: Option<String>,
-    /// A whole number within these bounds.
-    #[serde(default)]
-    pub from: Option<u64>,
-    #[serde(default)]
-    pub to: Option<u64>,
-    #[serde(default)]
-    pub one_of: Vec<Template>,
-    pub help: String,
-    #[serde(default)]
-    pub means: Option<Means>,
-    /// It may change how long a recovery takes: values that a tuning holds against the present one.
-    #[serde(default, rename = "try")]
-    pub to_try: Vec<Template>,
-    /// For people.
-    #[serde(skip)]
-    default_text: String,
-    #[serde(skip)]
-    allowed_text: String,
-}
-
-/// What a value means in terms that all systems share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Means {
-    IntervalEntries,
-    IntervalBytes,
-    IntervalSeconds,
-    /// The log grows by so many percent of the last checkpoint; 0 for never.
-    IntervalPercent,
-    /// As Redis has it: seconds, then how many changes there must be, and perhaps more such pairs, of which the first
-    /// is taken for the interval; nothing for never.
-    IntervalSecondsChanges,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -164,6 +121,17 @@ pub struct Server {
 }
 
 impl Server {
+    pub(super) fn tells(&self, told: Told) -> bool {
+        let mut asks = self.status.0.iter();
+        asks.any(|ask| ask.tells.contains_key(&told))
+    }
+
+    /// Its files, variables and texts.
+    pub(super) fn texts_on_node(&self) -> impl Iterator<Item = &Template> {
+        let own = self.files.values().chain(self.environment.values());
+        own.chain(self.texts.values().flat_map(|by| [&by.first, &by.others]))
+    }
+
     /// What `keeps-entries-since` says of a server that prints this line as its version.
     pub(super) fn kept_by(&self, version: &str) -> Option<u64> {
         let numbers = |word: &str| -> Vec<u64> {
@@ -277,9 +245,6 @@ fn one() -> usize {
     1
 }
 
-/// Where something is wrong, as a path in the file, and what.
-type Fault = (String, String);
-
 impl Description {
     /// Reads a file. What was read once stays as long as the program does, and so do the names in it, which are used
     /// everywhere: a file that has not changed is not read again.
@@ -314,17 +279,10 @@ impl Description {
             description.server.addresses = Addresses::Own;
             description.port = maelstrom::PORT;
         }
-        for setting in description.settings.values_mut() {
-            let given = setting
-                .variable
-                .as_ref()
-                .and_then(|name| std::env::var(name).ok());
-            let given = given.filter(|value| !value.is_empty());
-            setting.default_text = given
-                .or(setting.default.fill(&Nothing).ok())
-                .unwrap_or_default();
-            setting.allowed_text = setting.allowed();
-        }
+        description
+            .settings
+            .values_mut()
+            .for_each(Setting::complete);
         match description.check() {
             Ok(()) => Ok(description),
             Err((path, problem)) => {
@@ -335,172 +293,9 @@ impl Description {
         }
     }
 
-    fn check(&self) -> std::result::Result<(), Fault> {
-        let at = |path: &str| {
-            let path = path.to_owned();
-            move |problem: String| (path, problem)
-        };
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if self.system.is_empty() || !self.system.chars().all(is_plain) {
-            let problem = "a name of letters, digits, '-', '_' and '.' is needed";
-            return Err(at("system")(problem.into()));
-        }
-        if let Some(maelstrom) = &self.maelstrom {
-            if self.server.start != maelstrom.program || self.client.is_some() {
-                let problem = "its program is server and client: neither `server.start` nor `client` are needed";
-                return Err(at("maelstrom")(problem.into()));
-            }
-            if maelstrom.program.is_empty() {
-                let problem = "a list is needed: the program, then its arguments";
-                return Err(at("maelstrom.program")(problem.into()));
-            }
-        }
-        if self.port == 0 {
-            return Err(at("port")(
-                "a port is needed: where its servers listen for clients".into(),
-            ));
-        }
-        self.check_image()?;
-        if self.server.start.is_empty() && self.image.is_none() {
-            let problem = "a list is needed: the program, then its arguments";
-            return Err(at("server.start")(problem.into()));
-        }
-        for (name, setting) in &self.settings {
-            let default = setting
-                .default
-                .fill(&Nothing)
-                .map_err(at(&format!("settings.{name}")))?;
-            setting
-                .accept(&default)
-                .map_err(at(&format!("settings.{name}.default")))?;
-            setting
-                .accept(&setting.default_text)
-                .map_err(at(&format!("settings.{name}.variable")))?;
-            for value in &setting.to_try {
-                let accepted = value
-                    .fill(&Nothing)
-                    .and_then(|value| setting.accept(&value));
-                accepted.map_err(at(&format!("settings.{name}.try")))?;
-            }
-        }
-        for (name, task) in &self.upkeep {
-            task.check(&self.names(&[&NODE[..]]))
-                .map_err(at(&format!("upkeep.{name}")))?;
-        }
-        self.check_server()?;
-        self.check_own()?;
-        self.check_senders()?;
-        for (name, command) in &self.by_hand {
-            let wrong = at(&format!("by-hand.{name}"));
-            match operations::KNOWN.iter().find(|(known, _)| known == name) {
-                Some((_, own)) => command
-                    .check(&self.names(&[&["key", "node", "port"], own]))
-                    .map_err(wrong)?,
-                None => return Err(wrong("no such operation".into())),
-            }
-        }
-        match (&self.client, self.operations.is_empty()) {
-            (None, true) if self.maelstrom.is_some() => Ok(()),
-            (None, true) => Err(at("operations")(
-                "requests for operations are needed, or a client program".into(),
-            )),
-            (Some(_), false) => Err(at("client")(
-                "there is a program, and requests as well: one of them is enough".into(),
-            )),
-            (Some(client), true) => {
-                let known = self.names(&[&["here", "shared"]]);
-                let program = client.program.iter();
-                program
-                    .clone()
-                    .try_for_each(|word| word.check(&known))
-                    .map_err(at("client.program"))?;
-                if program.len() == 0 || client.parallel == 0 {
-                    return Err(at("client.program")(
-                        "a command is needed, and `parallel` of 1 at least".into(),
-                    ));
-                }
-                Ok(())
-            }
-            (None, false) => self.operations.iter().try_for_each(|(name, ask)| {
-                let place = format!("operations.{name}");
-                let Some((_, own)) = operations::KNOWN.iter().find(|(known, _)| known == name)
-                else {
-                    let names = || operations::KNOWN.iter().map(|(known, _)| *known);
-                    let hint = similar::hint(name, names());
-                    let known = names().collect::<Vec<_>>().join(", ");
-                    return Err(at(&place)(format!(
-                        "no such operation{hint}; known: {known}"
-                    )));
-                };
-                if ask.events.is_some() != (name == "watch") {
-                    return Err(at(&place)(
-                        "`watch` needs `events`, and no other operation has them".into(),
-                    ));
-                }
-                ask.check(&self.names_and_places(&[&OPERATION[..], own]))
-                    .map_err(at(&place))
-            }),
-        }
-    }
-
-    fn check_own(&self) -> std::result::Result<(), Fault> {
-        for (name, ask) in &self.own {
-            let checked = match name.as_str() {
-                _ if self.client.is_some() => {
-                    Err("a client program names its reads in `client.own`".into())
-                }
-                "read" | "list" | "elements" if ask.value.is_none() => {
-                    Err("`value` is needed: where the answer has what was read".into())
-                }
-                "read" | "list" | "elements" => {
-                    ask.check(&self.names_and_places(&[&OPERATION[..]]))
-                }
-                _ => Err("no such read; known: read, list, elements".into()),
-            };
-            checked.map_err(|problem| (format!("own.{name}"), problem))?;
-        }
-        let mut named = self.client.iter().flat_map(|client| &client.own);
-        match named.find(|name| !["read", "list"].contains(&name.as_str())) {
-            Some(name) => Err((
-                "client.own".into(),
-                format!("`{name}` is no read; known: read, list"),
-            )),
-            None => Ok(()),
-        }
-    }
-
-    /// Requests that go to a command or to the client program stand where these can serve them.
-    fn check_senders(&self) -> std::result::Result<(), Fault> {
-        let is_local = |ask: &Ask| !ask.command.is_empty() || !ask.client.is_empty();
-        for (path, asks) in [("operations", &self.operations), ("own", &self.own)] {
-            if let Some((name, _)) = asks.iter().find(|(_, ask)| is_local(ask)) {
-                let problem = "an operation is a request over the network; for anything else write a client program";
-                return Err((format!("{path}.{name}"), problem.into()));
-            }
-        }
-        let server = &self.server;
-        let upkeep = self
-            .upkeep
-            .values()
-            .map(|task| ("upkeep", &task.requests.0[..]));
-        let own = [
-            ("server.form", server.form.as_slice()),
-            ("server.ready", &server.ready.0),
-            ("server.status", &server.status.0),
-            ("server.transfer", server.transfer.as_slice()),
-        ];
-        for (path, asks) in own.into_iter().chain(upkeep) {
-            if self.client.is_none() && asks.iter().any(|ask| !ask.client.is_empty()) {
-                return Err((path.into(), "`client` needs a client program".into()));
-            }
-            if path == "server.status" && asks.iter().any(|ask| !ask.command.is_empty()) {
-                return Err((
-                    path.into(),
-                    "it is asked too often for a `command`; use a request or `client`".into(),
-                ));
-            }
-        }
-        Ok(())
+    /// No words if it has no client program.
+    pub(super) fn client_command(&self) -> &[Template] {
+        self.client.as_ref().map_or(&[], |client| &client.program)
     }
 
     /// Whether it uses `{shared}`.
@@ -517,214 +312,7 @@ impl Description {
     pub(super) fn defines(&self, name: &str) -> bool {
         self.server.lists.contains_key(name) || self.server.texts.contains_key(name)
     }
-
-    fn check_server(&self) -> std::result::Result<(), Fault> {
-        let server = &self.server;
-        let lists = server.lists.keys().chain(server.texts.keys());
-        let lists: Vec<&str> = lists.map(String::as_str).collect();
-        let on_node = self.names(&[&NODE[..], &lists]);
-        let check = |path: &str,
-                     words: &[Template],
-                     known: &dyn Fn(&Name) -> std::result::Result<(), String>| {
-            let mut words = words.iter();
-            words
-                .try_for_each(|word| word.check(known))
-                .map_err(|problem| (format!("server.{path}"), problem))
-        };
-        check("start", &server.start, &on_node)?;
-        check(
-            "entrypoint",
-            server.entrypoint.as_deref().unwrap_or_default(),
-            &on_node,
-        )?;
-        check(
-            "mounts",
-            &Vec::from_iter(server.mounts.values().cloned()),
-            &on_node,
-        )?;
-        if server.addresses == Addresses::Own {
-            let commands = server
-                .prepare
-                .iter()
-                .chain(server.helpers.values())
-                .flatten();
-            let texts = server.files.values().chain(server.environment.values());
-            let by_place = server
-                .texts
-                .values()
-                .flat_map(|text| [&text.first, &text.others]);
-            let all = server
-                .start
-                .iter()
-                .chain(commands)
-                .chain(texts)
-                .chain(by_place);
-            let mut names = all.flat_map(Template::names);
-            if names.any(|name| name.name == "first.addr") {
-                let problem = "with `own` addresses servers reach the first one at `{first:PORT}`: by `{first.addr}` they \
-                               would pass by what cuts their links";
-                return Err(("server.addresses".to_owned(), problem.to_owned()));
-            }
-        }
-        check("version", &server.version, &on_node)?;
-        check("jar", &server.jar, &self.names(&[]))?;
-        if server
-            .late_after
-            .is_some_and(|late| !(1..=30_000).contains(&late.0.as_millis()))
-        {
-            return Err(("server.late-after".into(), "1ms to 30s are allowed".into()));
-        }
-        check("keeps-entries", &server.keeps_entries, &on_node)?;
-        for (i, command) in server.prepare.iter().enumerate() {
-            check(&format!("prepare[{i}]"), command, &on_node)?;
-        }
-        for (name, command) in &server.helpers {
-            check(&format!("helpers.{name}"), command, &on_node)?;
-        }
-        for (name, text) in server.files.iter().chain(&server.environment) {
-            check(
-                &format!("files.{name}"),
-                std::slice::from_ref(text),
-                &on_node,
-            )?;
-        }
-        for (name, list) in &server.lists {
-            let known = self.names(&[&NODE[..], &PEER[..]]);
-            check(
-                &format!("lists.{name}"),
-                std::slice::from_ref(&list.each),
-                &known,
-            )?;
-        }
-        for (name, text) in &server.texts {
-            let texts = [text.first.clone(), text.others.clone()];
-            check(&format!("texts.{name}"), &texts, &self.names(&[&NODE[..]]))?;
-        }
-        let form = server.form.iter().map(|ask| ("form", ask));
-        let ready = server.ready.0.iter().map(|ask| ("ready", ask));
-        let status = server.status.0.iter().map(|ask| ("status", ask));
-        for (name, ask) in form.chain(ready).chain(status) {
-            let known = self.names_and_places(&[&NODE[..], &lists]);
-            ask.check(&known)
-                .map_err(|problem| (format!("server.{name}"), problem))?;
-        }
-        if let Some(transfer) = &server.transfer {
-            let known = self.names_and_places(&[&NODE[..], &TARGET[..]]);
-            transfer
-                .check(&known)
-                .map_err(|problem| ("server.transfer".to_owned(), problem))?;
-        }
-        Ok(())
-    }
-
-    /// The same where there is an answer, whose places can be named too.
-    fn names_and_places(
-        &self,
-        known: &[&[&str]],
-    ) -> impl Fn(&Name) -> std::result::Result<(), String> + use<> {
-        let names = self.names(known);
-        move |name| match name.name.parse::<Place>() {
-            Ok(_) => Ok(()),
-            Err(_) => names(name),
-        }
-    }
-
-    /// Refuses names that mean nothing in a place where these do, and the settings.
-    fn names(
-        &self,
-        known: &[&[&str]],
-    ) -> impl Fn(&Name) -> std::result::Result<(), String> + use<> {
-        let settings = self.settings.keys().map(|key| format!("set.{key}"));
-        let known = known
-            .iter()
-            .flat_map(|names| names.iter().map(|name| (*name).to_owned()));
-        let known: Vec<String> = known.chain(settings).collect();
-        move |name| match known.contains(&name.name) {
-            true => Ok(()),
-            false => {
-                let names = || known.iter().map(String::as_str);
-                let hint = similar::hint(&name.name, names());
-                let all = names().collect::<Vec<_>>().join(", ");
-                Err(format!(
-                    "`{{{}}}` means nothing here{hint}; known: {all}",
-                    name.name
-                ))
-            }
-        }
-    }
-
-    /// The chosen settings, and the defaults of all others.
-    pub fn settle(&self, chosen: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>> {
-        let name = &self.system;
-        for (key, value) in chosen {
-            let Some(setting) = self.settings.get(key) else {
-                let keys = || self.settings.keys().map(String::as_str);
-                let known = match self.settings.is_empty() {
-                    true => "it has none".to_owned(),
-                    false => format!("known: {}", keys().collect::<Vec<_>>().join(", ")),
-                };
-                let hint = similar::hint(key, keys());
-                return Err(Error::Setting(format!(
-                    "{name}: unknown setting `{key}`{hint}; {known}"
-                )));
-            };
-            let checked = setting.accept(value);
-            checked.map_err(|problem| Error::Setting(format!("{name}: `{key}`: {problem}")))?;
-        }
-        let all = self.settings.iter().map(|(key, setting)| {
-            let value = chosen.get(key).unwrap_or(&setting.default_text);
-            (key.clone(), value.clone())
-        });
-        Ok(all.collect())
-    }
-
-    /// Whether a setting is told to a server by its command alone, so that one that has run takes another value of it.
-    pub fn is_of_the_command(&self, setting: &str) -> bool {
-        let named = |words: &[Template]| {
-            let mut names = words.iter().flat_map(Template::names);
-            names.any(|name| name.name.strip_prefix("set.") == Some(setting))
-        };
-        let server = &self.server;
-        let files: Vec<Template> = server.files.values().cloned().collect();
-        let client = self.client.iter().flat_map(|client| &client.program);
-        let client: Vec<Template> = client.cloned().collect();
-        let elsewhere = server.prepare.iter().any(|words| named(words));
-        named(&server.start) && !elsewhere && !named(&files) && !named(&client)
-    }
-
-    /// For `shakedown list`.
-    pub fn docs(&'static self) -> Vec<SettingDoc> {
-        let docs = self.settings.iter().map(|(key, setting)| SettingDoc {
-            key,
-            default: &setting.default_text,
-            allowed: &setting.allowed_text,
-            help: &setting.help,
-        });
-        docs.collect()
-    }
 }
-
-/// Names on a node.
-const NODE: [&str; 15] = [
-    "node",
-    "number",
-    "addr",
-    "first",
-    "first.addr",
-    "port",
-    "dir",
-    "data",
-    "here",
-    "shared",
-    "run",
-    "state",
-    "count",
-    "others",
-    "majority",
-];
-const PEER: [&str; 3] = ["peer", "peer.number", "peer.addr"];
-const TARGET: [&str; 2] = ["target", "target.id"];
-const OPERATION: [&str; 3] = ["key", "node", "deadline_ms"];
 
 /// Where no name has a value.
 pub struct Nothing;
@@ -742,49 +330,5 @@ impl super::template::Names for Settings<'_> {
     fn value(&self, name: &Name) -> Option<std::borrow::Cow<'_, str>> {
         let key = name.name.strip_prefix("set.")?;
         self.0.get(key).map(|value| value.as_str().into())
-    }
-}
-
-impl Setting {
-    pub(super) fn values_to_try(&self) -> Vec<String> {
-        let values = self.to_try.iter();
-        values
-            .filter_map(|value| value.fill(&Nothing).ok())
-            .collect()
-    }
-
-    fn choices(&self) -> Vec<String> {
-        let choices = self.one_of.iter();
-        choices
-            .filter_map(|choice| choice.fill(&Nothing).ok())
-            .collect()
-    }
-
-    fn allowed(&self) -> String {
-        let choices = self.choices();
-        match (choices.is_empty(), self.from, self.to) {
-            (false, ..) => choices.join(", "),
-            (true, None, None) => "any text".into(),
-            (true, from, None) => format!("a whole number from {}", from.unwrap_or_default()),
-            (true, from, Some(to)) => format!("{} to {to}", from.unwrap_or_default()),
-        }
-    }
-
-    fn accept(&self, value: &str) -> std::result::Result<(), String> {
-        let choices = self.choices();
-        let is_allowed = match (choices.is_empty(), self.from, self.to) {
-            (false, ..) => choices.iter().any(|choice| choice == value),
-            (true, None, None) => true,
-            (true, from, to) => value.parse::<u64>().is_ok_and(|number| {
-                number >= from.unwrap_or_default() && to.is_none_or(|to| number <= to)
-            }),
-        };
-        match is_allowed {
-            true => Ok(()),
-            false => Err(format!(
-                "{value:?} is not allowed; allowed: {}",
-                self.allowed()
-            )),
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::description::{Description, Nothing, User};
 use super::programs;
+use super::template::fill_all;
 use crate::image::{Image, Source};
 use crate::{Error, Result};
 use parking_lot::Mutex;
@@ -65,44 +66,6 @@ impl Description {
         let name = self.image_name().unwrap_or_default();
         Error::Failed(format!("{}: {field} {name}: {what}", self.system))
     }
-
-    /// Field and problem, where those about images don't fit together.
-    pub(super) fn check_image(&self) -> std::result::Result<(), (String, String)> {
-        let (server, has_none) = (&self.server, self.image_name().is_none());
-        let is_place =
-            |path: &String| path.starts_with('/') && Path::new(path).file_name().is_some();
-        let problems = [
-            (
-                self.image.is_some() && self.root.is_some(),
-                "root",
-                "there is an `image` as well: one of them is enough",
-            ),
-            (
-                self.root.as_deref() == Some(""),
-                "root",
-                "the path of a folder is needed",
-            ),
-            (
-                has_none && server.entrypoint.is_some(),
-                "server.entrypoint",
-                "it needs an `image`",
-            ),
-            (
-                has_none && !server.mounts.is_empty(),
-                "server.mounts",
-                "they need an `image` or a `root`",
-            ),
-            (
-                !server.mounts.keys().all(is_place),
-                "server.mounts",
-                "each begins with a whole path in the image, such as /var/lib/db",
-            ),
-        ];
-        let found = problems.iter().find(|(holds, ..)| *holds);
-        found.map_or(Ok(()), |&(_, field, problem)| {
-            Err((field.into(), problem.into()))
-        })
-    }
 }
 
 impl Installation {
@@ -144,7 +107,8 @@ impl Installation {
             }
             check_programs(description, image)?;
         }
-        let client_files = programs::of_client(description, settings);
+        let client = description.client_command().iter();
+        let client_files = programs::own_files(description, settings, client);
         Ok(Self {
             image,
             elsewhere,
@@ -248,54 +212,39 @@ impl Installation {
         self.brought.lock().get(node).cloned().unwrap_or_default()
     }
 
-    /// The image, if it has this program and runs on this machine.
-    fn having(&self, description: &Description, program: &str) -> Option<&Image> {
-        let runs = |image: &&Image| {
-            foreign(image).is_none() && image.find(program, &path(description, image)).is_some()
-        };
-        self.image.as_ref().filter(runs)
-    }
-
-    /// What a client program runs in, if the image has it. Its folders are still to be named.
+    /// What a client program runs in, if the image has it and runs on this machine. Its folders are still to be named.
     pub fn for_client(
         &self,
         description: &Description,
         program: &str,
     ) -> Result<Option<Container>> {
-        let container = self.having(description, program).map(|image| {
-            let visible = self.client_files.iter().cloned().collect();
-            Ok(Container {
-                visible,
-                ..container_of(description, image, Path::new(""))?
-            })
-        });
-        container.transpose()
+        let runs = |image: &&Image| {
+            foreign(image).is_none() && image.find(program, &path(description, image)).is_some()
+        };
+        let Some(image) = self.image.as_ref().filter(runs) else {
+            return Ok(None);
+        };
+        let mut container = container_of(description, image, Path::new(""))?;
+        container.visible.extend(self.client_files.iter().cloned());
+        Ok(Some(container))
     }
 
     /// What the store says of its version. On other machines that is known once it is set up.
     pub fn version(&self, description: &Description, program: &Path) -> Option<String> {
-        match &self.image {
-            Some(image) if foreign(image).is_none() => self
-                .version
-                .get_or_init(|| self.version_of(description, image))
-                .clone(),
-            _ if self.elsewhere => self.version.get()?.clone(),
-            _ => self
-                .version
-                .get_or_init(|| programs::version(description, program))
-                .clone(),
+        let image = self.image.as_ref().filter(|image| foreign(image).is_none());
+        if image.is_none() && self.elsewhere {
+            return self.version.get()?.clone();
         }
+        let ask = || match image {
+            Some(image) => self.version_of(description, image),
+            None => programs::version(description, program),
+        };
+        self.version.get_or_init(ask).clone()
     }
 
     fn version_of(&self, description: &Description, image: &Image) -> Option<String> {
-        let words = description
-            .server
-            .version
-            .iter()
-            .map(|word| word.fill(&Nothing).ok());
-        let words = words
-            .collect::<Option<Vec<_>>>()
-            .filter(|words| !words.is_empty())?;
+        let words = fill_all(&description.server.version, &Nothing);
+        let words = words.ok().filter(|words| !words.is_empty())?;
         let folder = tempfile::tempdir().ok()?;
         let mut container = container_of(description, image, folder.path()).ok()?;
         container.visible.extend(self.files.iter().cloned());
@@ -364,7 +313,7 @@ fn path(description: &Description, image: &Image) -> String {
     let named = server
         .environment
         .get("PATH")
-        .and_then(|path| path.fill(&Nothing).ok());
+        .and_then(|path| path.literal());
     named.unwrap_or_else(|| Vec::from_iter(own.chain([image.defaults.path()])).join(":"))
 }
 

@@ -1,6 +1,9 @@
 use super::super::deployment::Deployment;
+use super::pool::SILENCE;
 use super::*;
+use crate::described::Description;
 use std::collections::BTreeMap;
+use std::time::Instant;
 use testbed::loopback::Loopback;
 use testbed::{Environment, NodeId};
 

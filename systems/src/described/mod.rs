@@ -11,11 +11,12 @@
 //! | `operations`, `client`, `subscription` | workloads' operations as requests |
 //! | [`by_hand`] | operations as commands of the store's own client |
 //! | `lines` | a client program in any language |
-//! | `status` | what servers say of themselves |
+//! | `asking`, `status` | requests that are no operations; what servers say of themselves |
 //! | [`upkeep`] | what operators do regularly |
 
 mod answer;
 pub mod ask;
+mod asking;
 mod body;
 pub mod by_hand;
 mod client;
@@ -41,33 +42,30 @@ pub use programs::{add_imports, join, named_files};
 
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
-use crate::request::Failure;
 use crate::{
     Admin, Client, Error, Guarantees, Interval, IntervalSetting, Monitor, Processes, Releases,
-    Result, ServerStatus, Servers, SettingDoc, System, USUALLY_ANSWERS, Unit,
+    Result, Servers, SettingDoc, System, USUALLY_ANSWERS, Unit,
 };
-use ask::{Ask, Connections};
+use ask::Ask;
 use async_trait::async_trait;
 use checker::Op;
 pub(crate) use on_node::OnNode;
 
 use deployment::Deployment;
 use description::{Addresses, Means};
-use futures::future::join_all;
 use installation::Installation;
-use status::Words;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use template::Template;
 use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
 
 /// Between two looks at a cluster that is not ready.
 const READY_PAUSE: Duration = Duration::from_millis(100);
-/// One request while waiting for a cluster, and one to form it.
-const ASK_LIMIT: Duration = Duration::from_millis(500);
+/// Of the request that forms a cluster.
 const FORM_LIMIT: Duration = Duration::from_secs(10);
 
 /// See the module.
@@ -109,9 +107,7 @@ impl Described {
             binary.as_deref(),
             elsewhere,
         )?);
-        let client = description.client.iter().flat_map(|client| &client.program);
-        let client: Vec<_> = client.cloned().collect();
-        let commands = [&description.server.start[..], &client];
+        let commands = [&description.server.start[..], description.client_command()];
         if let Some(file) = commands
             .iter()
             .find_map(|words| programs::missing(description, words))
@@ -137,16 +133,10 @@ impl Described {
             true => jar::find(description, &settings)?,
             false => None,
         };
+        let named = description.server.start.first().and_then(Template::literal);
         Ok(Self {
             description,
-            releases: Releases::of(
-                &description
-                    .server
-                    .start
-                    .first()
-                    .and_then(|word| word.fill(&description::Nothing).ok())
-                    .unwrap_or_default(),
-            ),
+            releases: Releases::of(&named.unwrap_or_default()),
             processes: Processes::of(&description.system),
             deployment: Deployment {
                 installation: installation.clone(),
@@ -159,112 +149,6 @@ impl Described {
             awaited: Default::default(),
             formed: AtomicBool::new(false),
         })
-    }
-
-    /// Sends a request that is no operation, on a connection of its own. A slow store gets more time than `limit`.
-    async fn send(
-        &self,
-        ask: &Ask,
-        node: &OnNode,
-        names: &dyn template::Names,
-        limit: Duration,
-    ) -> std::result::Result<answer::ServerAnswer, String> {
-        let told = self.description.server.late_after;
-        let limit = told.map_or(limit, |late| limit.max(2 * late.0));
-        if !ask.command.is_empty() {
-            let ran = async { node.run(&node.command(&ask.command, "command")?).await };
-            return ran
-                .await
-                .map(|()| Default::default())
-                .map_err(|error| error.to_string());
-        }
-        if !ask.client.is_empty() {
-            let mut client = lines::LinesClient::new(Arc::clone(&self.clients), node.clone());
-            let value = client.call(&ask.client_words(names)?, limit).await?;
-            return Ok(answer::ServerAnswer::of_json(value));
-        }
-        let mut connections = Connections::through(self.http.clone());
-        let sent = ask
-            .send(&mut connections, node.server(ask.port), names, limit)
-            .await;
-        sent.map_err(|(Failure::Definite(why) | Failure::Indefinite(why))| why.to_string())
-    }
-
-    /// The same; an answer that does not say that it was done is an error.
-    async fn ask(
-        &self,
-        ask: &Ask,
-        names: &OnNode,
-        limit: Duration,
-    ) -> std::result::Result<answer::ServerAnswer, String> {
-        let server = names.server(ask.port);
-        let why = match self.send(ask, names, names, limit).await {
-            Ok(answer) if ask.done(&answer, names) => return Ok(answer),
-            Ok(answer) => match ask.ok.unmet(&answer, names) {
-                Some(unmet) => format!("{unmet}, in the answer {}", answer.in_short()),
-                None => answer.in_short(),
-            },
-            Err(why) if !ask.command.is_empty() => return Err(why),
-            Err(why) => why,
-        };
-        Err(format!("`{}` at {server}: {why}", ask.shown(names)?.trim()))
-    }
-
-    async fn words(&self, id: &NodeId, limit: Duration) -> std::result::Result<Words, String> {
-        let names = self.deployment.on(id).map_err(|error| error.to_string())?;
-        let mut words = Words::default();
-        for (i, ask) in self.description.server.status.0.iter().enumerate() {
-            // Only the first answer is needed anew each time: counters take servers more work than they are worth.
-            let known = names.recent(i).filter(|_| i > 0);
-            let answer = match known {
-                Some(answer) => answer,
-                None => Arc::new(self.ask(ask, &names, limit).await?),
-            };
-            words.add(ask, &answer, &names);
-            names.keep(i, answer);
-        }
-        if self.description.server.status.0.is_empty() {
-            let server = match names.node().addr() {
-                // Clients go through a proxy there, which accepts connections whether a server does or not.
-                own if own.is_loopback() => (own, self.description.port).into(),
-                _ => names.server(None),
-            };
-            ask::connect(server, limit)
-                .await
-                .map_err(|_| format!("no connection to {server}"))?;
-        }
-        if let (None, Some(applied), Some(kept)) = (
-            words.status.first_index,
-            words.status.applied,
-            Monitor::entries_kept(self),
-        ) {
-            words.status.first_index = Some(applied.saturating_sub(kept).max(1));
-        }
-        Ok(words)
-    }
-
-    /// What keeps the cluster from serving; nothing when every server is ready.
-    async fn why_not_ready(&self, env: &dyn Environment) -> Option<String> {
-        let ready = &self.description.server.ready.0;
-        let asked = env.nodes().iter().map(|node| async move {
-            let names = self
-                .deployment
-                .on(node.id())
-                .map_err(|error| error.to_string())?;
-            for ask in ready {
-                let answer = self.ask(ask, &names, ASK_LIMIT).await;
-                answer.map_err(|why| format!("{}: {why}", node.id()))?;
-            }
-            if ready.is_empty() {
-                let answer = self.words(node.id(), ASK_LIMIT).await;
-                answer.map_err(|why| format!("{}: {why}", node.id()))?;
-            }
-            Ok::<_, String>(())
-        });
-        join_all(asked)
-            .await
-            .into_iter()
-            .find_map(std::result::Result::err)
     }
 }
 
@@ -306,12 +190,9 @@ impl System for Described {
     }
 
     fn requirements(&self) -> Result<testbed::remote::requirements::Requirements> {
-        let Deployment {
-            installation,
-            settings,
-            ..
-        } = &self.deployment;
-        installation.requirements(self.description, &settings.lock(), &self.program)
+        let settings = self.deployment.settings.lock();
+        let installation = &self.deployment.installation;
+        installation.requirements(self.description, &settings, &self.program)
     }
 
     fn shares_addresses(&self) -> bool {
@@ -434,25 +315,22 @@ impl System for Described {
                 }
                 None => self.why_not_ready(env.as_ref()).await,
             };
-            match (why, form.take()) {
-                (None, None) => return Ok(()),
-                (None, Some(_)) => {
-                    self.formed.store(true, Ordering::Relaxed);
-                    continue;
+            let Some(why) = why else {
+                if form.take().is_none() {
+                    return Ok(());
                 }
-                (Some(why), unformed) => {
-                    form = unformed;
-                    self.processes.check_all(env.nodes()).await?;
-                    let helpers = self.failed_helpers().into_values();
-                    let why = helpers.fold(why, |why, helper| format!("{why}; {helper}"));
-                    *self.awaited.lock() = Some(why.clone());
-                    if Instant::now() >= end {
-                        let name = &self.description.system;
-                        return Err(Error::Failed(format!(
-                            "{name} is not ready after {limit:?}: {why}"
-                        )));
-                    }
-                }
+                self.formed.store(true, Ordering::Relaxed);
+                continue;
+            };
+            self.processes.check_all(env.nodes()).await?;
+            let helpers = self.failed_helpers().into_values();
+            let why = helpers.fold(why, |why, helper| format!("{why}; {helper}"));
+            *self.awaited.lock() = Some(why.clone());
+            if Instant::now() >= end {
+                let name = &self.description.system;
+                return Err(Error::Failed(format!(
+                    "{name} is not ready after {limit:?}: {why}"
+                )));
             }
             tokio::time::sleep(READY_PAUSE).await;
         }
@@ -587,102 +465,6 @@ impl Servers for Described {
         chosen.extend(changed.clone());
         *settings = self.description.settle(&chosen)?;
         Ok(())
-    }
-}
-
-#[async_trait]
-impl Monitor for Described {
-    async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        match self.words(id, limit).await {
-            Ok(words) => Ok(self.deployment.translate(id, words)),
-            Err(error) => Err(self.processes.no_status(id, error).await),
-        }
-    }
-
-    fn tells_log_start(&self) -> bool {
-        let server = &self.description.server;
-        let told = |told| {
-            server
-                .status
-                .0
-                .iter()
-                .any(|ask| ask.tells.contains_key(&told))
-        };
-        (told(status::Told::FirstIndex) || !server.keeps_entries.is_empty())
-            && told(status::Told::ImagesReceived)
-    }
-
-    fn entries_kept(&self) -> Option<u64> {
-        let server = &self.description.server;
-        let by_version = || {
-            server.kept_by(
-                &self
-                    .deployment
-                    .installation
-                    .version(self.description, &self.program)?,
-            )
-        };
-        if !server.keeps_entries_since.is_empty()
-            && let Some(kept) = by_version()
-        {
-            return Some(kept);
-        }
-        let settings = self.deployment.settings.lock();
-        let names = description::Settings(&settings);
-        let numbers = self.description.server.keeps_entries.iter();
-        let numbers = numbers.map(|number| number.fill(&names).ok()?.parse::<u64>().ok());
-        numbers.reduce(|sum, number| Some(sum? + number?)).flatten()
-    }
-}
-
-#[async_trait]
-impl Admin for Described {
-    async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
-        let refusal = self.try_transfer(to, limit).await?;
-        refusal.map_or(Ok(()), |why| Err(Error::Failed(why)))
-    }
-
-    async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
-        let Some(ask) = &self.description.server.transfer else {
-            return Err(self.can_t("hand over"));
-        };
-        let env = self.deployment.env()?;
-        let asked = env.nodes().iter().map(|node| async move {
-            let words = self.words(node.id(), ASK_LIMIT).await.ok()?;
-            let status = self.deployment.translate(node.id(), words);
-            (status.role == "leader").then(|| node.id().clone())
-        });
-        let leader = join_all(asked).await.into_iter().flatten().next();
-        let leader = leader.ok_or_else(|| Error::Failed("no server leads".into()))?;
-        let others = || {
-            env.nodes()
-                .iter()
-                .map(|node| node.id())
-                .find(|id| **id != leader)
-        };
-        let heir = to.or_else(others).cloned();
-        let names = self.deployment.on(&leader)?.with_target(heir);
-        let said = |why: String| format!("{leader} does not hand over: {why}");
-        match self.send(ask, &names, &names, limit).await {
-            Ok(answer) if ask.done(&answer, &names) => Ok(None),
-            Ok(answer) if ask.fail.0.iter().any(|fail| fail.hold(&answer, &names)) => {
-                Ok(Some(said(answer.in_short())))
-            }
-            Ok(answer) => Err(Error::Failed(said(answer.in_short()))),
-            Err(why) => Err(Error::Failed(said(why))),
-        }
-    }
-
-    async fn remove_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
-        Err(self.can_t("change its members"))
-    }
-
-    async fn add_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
-        Err(self.can_t("change its members"))
-    }
-
-    fn changes_members(&self) -> bool {
-        false
     }
 }
 

@@ -37,7 +37,6 @@ pub struct OnNode {
     pub(super) env: Arc<dyn Environment>,
     pub(super) node: Arc<dyn Node>,
     pub(super) number: usize,
-    pub(super) run: String,
     /// Who is to lead, for orders that name it.
     pub(super) target: Option<(NodeId, String)>,
 }
@@ -69,13 +68,11 @@ impl OnNode {
         (at.elapsed() < RECENT).then(|| Arc::clone(answer))
     }
 
-    pub fn keep(&self, question: usize, answer: Arc<ServerAnswer>) {
-        let mut state = self.deployment.state.lock();
-        let known = state.answers.entry((self.node.id().clone(), question));
-        let known = known.or_insert_with(|| (Instant::now(), Arc::clone(&answer)));
-        if !Arc::ptr_eq(&known.1, &answer) {
-            *known = (Instant::now(), answer);
-        }
+    pub fn keep(&self, question: usize, answer: ServerAnswer) -> Arc<ServerAnswer> {
+        let (asked, answer) = ((self.node.id().clone(), question), Arc::new(answer));
+        let answers = &mut self.deployment.state.lock().answers;
+        answers.insert(asked, (Instant::now(), answer.clone()));
+        answer
     }
 
     /// To be called when another server takes the place of the one that gave them.
@@ -256,10 +253,8 @@ impl OnNode {
 
     /// Of what the node starts. A container has its own.
     fn environment(&self) -> Result<Vec<(String, String)>> {
-        let (server, installation) = (
-            &self.deployment.description.server,
-            &self.deployment.installation,
-        );
+        let server = &self.deployment.description.server;
+        let installation = &self.deployment.installation;
         if installation.image.is_some() {
             return Ok(Vec::new());
         }
@@ -320,10 +315,12 @@ impl OnNode {
         let peers = self.env.nodes().iter().enumerate();
         let peers = peers.filter(|(_, peer)| list.of == Of::All || peer.id() != self.node.id());
         let texts = peers.map(|(i, peer)| {
-            let with_peer = WithPeer {
-                names: self,
-                peer: peer.as_ref(),
-                number: i + 1,
+            let with_peer = |name: &Name| match (name.name.as_str(), name.port) {
+                ("peer", None) => Some(peer.id().to_string()),
+                ("peer", Some(port)) => Some(self.route(peer.as_ref(), port).to_string()),
+                ("peer.number", None) => Some((i + 1).to_string()),
+                ("peer.addr", None) => Some(peer.addr().to_string()),
+                _ => self.owned(name),
             };
             list.each.fill(&with_peer).ok()
         });
@@ -365,7 +362,7 @@ impl Names for OnNode {
             }
             ("here", None) => path(self.there(&self.deployment.description.folder)),
             ("shared", None) => path(crate::shared_folder(self.node.as_ref())),
-            ("run", None) => self.run.as_str().into(),
+            ("run", None) => self.deployment.state.lock().run.clone().into(),
             ("state", None) => match self.deployment.state.lock().wiped.contains(self.node.id()) {
                 true => "existing".into(),
                 false => "new".into(),
@@ -378,24 +375,6 @@ impl Names for OnNode {
             },
             _ => return None,
         })
-    }
-}
-
-struct WithPeer<'a> {
-    names: &'a OnNode,
-    peer: &'a dyn Node,
-    number: usize,
-}
-
-impl Names for WithPeer<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
-        match (name.name.as_str(), name.port) {
-            ("peer", None) => Some(self.peer.id().as_str().into()),
-            ("peer", Some(port)) => Some(self.names.route(self.peer, port).to_string().into()),
-            ("peer.number", None) => Some(self.number.to_string().into()),
-            ("peer.addr", None) => Some(self.peer.addr().to_string().into()),
-            _ => self.names.value(name),
-        }
     }
 }
 

@@ -2,8 +2,9 @@
 //! answers give back.
 
 use super::answer::{Place, ServerAnswer};
+use crate::request::{self, Failure};
 use checker::store::{self, Shape};
-use checker::{Key, Op, Outcome, Reason, Ret, Value};
+use checker::{Key, Op, Outcome, Ret, Value};
 use std::borrow::Cow;
 
 /// All that a description can have requests for, with the names that each knows beside `key`.
@@ -92,13 +93,7 @@ pub fn outcome(op: &Op, place: Option<&Place>, answer: &ServerAnswer) -> Outcome
             (value, _) => value,
         })),
     });
-    match given {
-        Ok(given) => Outcome::Ok(given),
-        Err(error) => {
-            let reason = Reason::new(format!("bad-answer: {error}"));
-            crate::request::Failure::Indefinite(reason).outcome(op)
-        }
-    }
+    request::outcome(op, given.map_err(Failure::bad_answer))
 }
 
 /// A text that reads as a whole number is that number, since most stores keep texts only.

@@ -1,9 +1,8 @@
 //! Which programs and files a description names, and where they are on this machine.
 
 use super::description::{Description, Nothing, Settings};
-use super::template::{Name, Names, Template};
+use super::template::{Name, Names, Template, fill_all};
 use crate::{Error, Result};
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -61,14 +60,11 @@ const UNKNOWN: &str = "\0";
 
 /// A text as far as it is known before there are nodes.
 pub fn outline(text: &Template, settings: &BTreeMap<String, String>) -> String {
-    struct Outline<'a>(Settings<'a>);
-    impl Names for Outline<'_> {
-        fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
-            let mark = if name.name == "here" { HERE } else { UNKNOWN };
-            self.0.value(name).or(Some(mark.into()))
-        }
-    }
-    text.fill(&Outline(Settings(settings))).unwrap_or_default()
+    let names = |name: &Name| {
+        let mark = if name.name == "here" { HERE } else { UNKNOWN };
+        Settings(settings).owned(name).or(Some(mark.into()))
+    };
+    text.fill(&names).unwrap_or_default()
 }
 
 /// Whether the [`outline`] of a program means one of the machine or the image, not one of the description or the run.
@@ -99,20 +95,10 @@ pub fn of_nodes(
     settings: &BTreeMap<String, String>,
 ) -> Result<BTreeSet<PathBuf>> {
     let server = &description.server;
-    let texts = server
-        .files
-        .values()
-        .chain(server.environment.values())
-        .chain(server.mounts.values());
-    let by_place = server
-        .texts
-        .values()
-        .flat_map(|text| [&text.first, &text.others]);
-    let mut files = own_files(
-        description,
-        settings,
-        commands(description).flatten().chain(texts).chain(by_place),
-    );
+    let texts = commands(description)
+        .flatten()
+        .chain(server.texts_on_node());
+    let mut files = own_files(description, settings, texts.chain(server.mounts.values()));
     let mounted = server.mounts.values().map(|path| outline(path, settings));
     let mounted = mounted.filter(|path| !path.starts_with('/') && !path.contains(char::is_control));
     for path in mounted.chain(
@@ -134,19 +120,8 @@ pub fn of_nodes(
     Ok(files)
 }
 
-/// The same for its client program.
-pub fn of_client(
-    description: &Description,
-    settings: &BTreeMap<String, String>,
-) -> BTreeSet<PathBuf> {
-    own_files(
-        description,
-        settings,
-        description.client.iter().flat_map(|client| &client.program),
-    )
-}
-
-fn own_files<'a>(
+/// Those that these texts name.
+pub fn own_files<'a>(
     description: &Description,
     settings: &BTreeMap<String, String>,
     texts: impl Iterator<Item = &'a Template>,
@@ -252,10 +227,7 @@ pub fn beside(description: &Description, word: &str) -> Option<PathBuf> {
 /// A word that can only mean a program of an interpreter's, and no such file is beside the description.
 pub fn missing(description: &Description, words: &[Template]) -> Option<String> {
     const SOURCES: [&str; 6] = [".py", ".rb", ".js", ".jar", ".pl", ".sh"];
-    let mut words = words
-        .iter()
-        .skip(1)
-        .filter_map(|word| word.fill(&Nothing).ok());
+    let mut words = words.iter().skip(1).filter_map(Template::literal);
     words.find(|word| {
         let is_source = !word.contains('/') && SOURCES.iter().any(|source| word.ends_with(source));
         let is_known = description.files.iter().any(|(name, _)| name == word);
@@ -266,17 +238,15 @@ pub fn missing(description: &Description, words: &[Template]) -> Option<String> 
 /// What is tested: the file that an interpreter is given, or the program itself.
 pub fn tested(description: &Description, program: &Path) -> PathBuf {
     let mut words = description.server.start.iter().skip(1);
-    let file = words.find_map(|word| beside(description, &word.fill(&Nothing).ok()?));
+    let file = words.find_map(|word| beside(description, &word.literal()?));
     file.unwrap_or_else(|| program.to_owned())
 }
 
 /// What the program says of its version: the first line that it prints.
 pub fn version(description: &Description, program: &Path) -> Option<String> {
-    let words = description.server.version.iter();
-    let words = words.map(|word| word.fill(&Nothing).ok());
-    let words: Vec<String> = words.collect::<Option<_>>()?;
+    let words = fill_all(&description.server.version, &Nothing).ok()?;
     let (first, args) = words.split_first()?;
-    let is_server = Some(first) == description.server.start[0].fill(&Nothing).ok().as_ref();
+    let is_server = Some(first) == description.server.start[0].literal().as_ref();
     let path = match is_server {
         true => program.to_owned(),
         false => find(first, &description.folder, &description.server.paths)?,

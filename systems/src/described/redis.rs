@@ -4,9 +4,7 @@
 //! test has to see.
 
 use super::answer::ServerAnswer;
-use super::ask::connect;
-use crate::request::Failure;
-use checker::Reason;
+use crate::request::{Failure, connect, within};
 use serde_json::Value;
 use std::io;
 use std::net::SocketAddr;
@@ -21,10 +19,8 @@ const DEEPEST: usize = 8;
 
 pub struct Connection(BufStream<TcpStream>);
 
-enum Reply {
-    Value(Value),
-    Error(String),
-}
+/// A value, or the text of an error reply.
+type Reply = Result<Value, String>;
 
 /// Sends a command on the kept connection, or on a new one. After anything but a whole reply none is kept: what comes
 /// late must not be taken for the reply to another command.
@@ -38,17 +34,9 @@ pub async fn ask(
         Some(connection) => connection,
         None => Connection(BufStream::new(connect(server, limit).await?)),
     };
-    match tokio::time::timeout(limit, connection.talk(words)).await {
-        Err(_) => Err(Failure::Indefinite(Reason::new("timeout"))),
-        Ok(Err(error)) => Err(Failure::Indefinite(Reason::new(format!("broken: {error}")))),
-        Ok(Ok(reply)) => {
-            *kept = Some(connection);
-            Ok(match reply {
-                Reply::Value(value) => ServerAnswer::of_json(value),
-                Reply::Error(error) => ServerAnswer::of_error(error),
-            })
-        }
-    }
+    let reply = within(limit, connection.talk(words)).await?;
+    *kept = Some(connection);
+    Ok(reply.map_or_else(ServerAnswer::of_error, ServerAnswer::of_json))
 }
 
 impl Connection {
@@ -77,9 +65,9 @@ impl Connection {
         let kind = line.chars().next().unwrap_or(' ');
         let rest = line.get(1..).unwrap_or_default();
         let length = || rest.parse::<i64>().map_err(|_| bad(&line));
-        Ok(Reply::Value(match kind {
+        Ok(Ok(match kind {
             '+' => rest.into(),
-            '-' => return Ok(Reply::Error(rest.to_owned())),
+            '-' => return Ok(Err(rest.to_owned())),
             ':' => length()?.into(),
             '$' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
@@ -99,10 +87,8 @@ impl Connection {
                 Ok(length) => {
                     let mut items = Vec::new();
                     for _ in 0..length {
-                        items.push(match Box::pin(self.reply(depth + 1)).await? {
-                            Reply::Value(value) => value,
-                            Reply::Error(error) => error.into(),
-                        });
+                        let item = Box::pin(self.reply(depth + 1)).await?;
+                        items.push(item.unwrap_or_else(Value::from));
                     }
                     Value::Array(items)
                 }

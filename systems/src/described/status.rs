@@ -1,6 +1,6 @@
 //! What a described server says of itself, in the words that all systems share.
 
-use super::answer::{Place, ServerAnswer, plain};
+use super::answer::{Place, ServerAnswer};
 use super::ask::Ask;
 use super::template::Names;
 use crate::ServerStatus;
@@ -49,11 +49,7 @@ impl Words {
     }
 
     fn take(&mut self, told: Told, place: &Place, answer: &ServerAnswer) {
-        let text = || {
-            let value = place.read(answer).ok()?;
-            let text = plain(&value)?.into_owned();
-            Some(text).filter(|text| !text.is_empty())
-        };
+        let text = || place.text(answer).filter(|text| !text.is_empty());
         let number = || place.number(answer);
         let status = &mut self.status;
         match told {

@@ -4,7 +4,7 @@ use super::answer::{Conditions, Place, ServerAnswer, plain};
 use super::ask::{Ask, Connections};
 use super::template::Names;
 use crate::request::{Failure, classify};
-use checker::{Key, Op, Reason, Ret, Value};
+use checker::{Key, Op, Ret, Value};
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::net::SocketAddr;
@@ -52,10 +52,6 @@ fn number(place: &Place, event: &ServerAnswer) -> Result<i64, String> {
     })
 }
 
-fn failed(why: String) -> Failure {
-    Failure::Definite(Reason::new(why))
-}
-
 impl Events {
     fn of(&self, message: &ServerAnswer, names: &dyn Names) -> Result<Vec<(Key, Value)>, String> {
         let kept = self
@@ -97,8 +93,8 @@ impl Events {
         let events = |message: ServerAnswer| match ask.done(&message, names) {
             true => self
                 .of(&message, names)
-                .map_err(|why| failed(format!("bad-answer: {why}"))),
-            false => Err(failed(format!("answer: {}", message.in_short()))),
+                .map_err(|why| Failure::definite(format!("bad-answer: {why}"))),
+            false => Err(Failure::definite(format!("answer: {}", message.in_short()))),
         };
         let mut open = match connections
             .subscription
@@ -113,7 +109,7 @@ impl Events {
                 };
                 let response = timeout(limit, request.timeout(LIFE).send())
                     .await
-                    .map_err(|_| failed("timeout".into()))?;
+                    .map_err(|_| Failure::definite("timeout"))?;
                 Subscription {
                     response: response.map_err(classify)?,
                     unread: Vec::new(),
@@ -149,7 +145,7 @@ impl Subscription {
                 break (end + 1, false);
             }
             if self.unread.len() > MESSAGE_MOST {
-                return Err(failed("bad-answer: a line of more than 16 MiB".into()));
+                return Err(Failure::definite("bad-answer: a line of more than 16 MiB"));
             }
             match self.response.chunk().await.map_err(classify)? {
                 Some(bytes) => self.unread.extend(bytes),
@@ -160,7 +156,7 @@ impl Subscription {
         let message = ServerAnswer::of_text(Some(self.response.status().as_u16()), text);
         // To pass over it would look like a store that skips events.
         if !message.text.trim().is_empty() && message.json().is_none() {
-            return Err(failed(format!(
+            return Err(Failure::definite(format!(
                 "bad-answer: a line that is no JSON: {}",
                 message.in_short()
             )));

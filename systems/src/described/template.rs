@@ -48,6 +48,22 @@ const FILTERS: [(&str, Filter); 4] = [
 pub trait Names: Sync {
     /// Nothing where it has no value, as a register that was never written.
     fn value(&self, name: &Name) -> Option<Cow<'_, str>>;
+
+    /// The same for a function that adds names of its own.
+    fn owned(&self, name: &Name) -> Option<String> {
+        self.value(name).map(Cow::into_owned)
+    }
+}
+
+impl<F: Fn(&Name) -> Option<String> + Sync> Names for F {
+    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+        self(name).map(Cow::Owned)
+    }
+}
+
+/// The words of a command, with every name replaced.
+pub(super) fn fill_all(words: &[Template], names: &dyn Names) -> Result<Vec<String>, String> {
+    words.iter().map(|word| word.fill(names)).collect()
 }
 
 /// What is certain of a text before any name has a value.
@@ -78,7 +94,12 @@ impl Template {
         Ok(text)
     }
 
-    /// The same as a value of a JSON body.
+    /// The text, if it has no names.
+    pub(super) fn literal(&self) -> Option<String> {
+        self.fill(&|_: &Name| None).ok()
+    }
+
+    /// The text as a value of a JSON body.
     pub fn fill_json(&self, names: &dyn Names) -> Result<serde_json::Value, String> {
         let text = self.fill(names)?;
         let is_json = matches!(self.0.as_slice(),
@@ -165,28 +186,27 @@ impl FromStr for Name {
                 "`{{{text}}}` has no name; a brace itself is written twice"
             ));
         }
-        let filters = parts.map(|filter| {
-            let known = FILTERS.iter().find(|(name, _)| *name == filter);
-            let (_, filter) = known.ok_or_else(|| {
-                format!(
-                    "`{{{text}}}`: unknown filter `{filter}`; known: {}",
-                    listed(&FILTERS)
-                )
-            })?;
-            Ok(*filter)
-        });
+        let filters = look_up(parts, "filter", &FILTERS);
         Ok(Self {
             name: name.to_owned(),
             port,
-            filters: filters.collect::<Result<_, String>>()?,
+            filters: filters.map_err(|unknown| format!("`{{{text}}}`: {unknown}"))?,
         })
     }
 }
 
-/// The names of a table, for errors.
-pub(super) fn listed<T>(table: &[(&str, T)]) -> String {
-    let names: Vec<&str> = table.iter().map(|(name, _)| *name).collect();
-    names.join(", ")
+/// What a table has for each of these words; an error lists the known ones.
+pub(super) fn look_up<'w, T: Copy>(
+    words: impl Iterator<Item = &'w str>,
+    what: &str,
+    table: &[(&str, T)],
+) -> Result<Vec<T>, String> {
+    let known = || Vec::from_iter(table.iter().map(|(name, _)| *name)).join(", ");
+    let found = words.map(|word| match table.iter().find(|(name, _)| *name == word) {
+        Some((_, meant)) => Ok(*meant),
+        None => Err(format!("unknown {what} `{word}`; known: {}", known())),
+    });
+    found.collect()
 }
 
 impl<'de> Deserialize<'de> for Template {

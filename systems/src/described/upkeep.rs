@@ -78,8 +78,12 @@ impl Upkeep {
 
     async fn perform_on(&self, system: &Described, node: &OnNode) -> Result<()> {
         let failed = |why: String| Error::Failed(format!("{}: {why}", node.node().id()));
-        let mut names = WithValue { node, value: None };
+        let mut value = None;
         for request in &self.requests.0 {
+            let names = |name: &Name| match name.name.as_str() {
+                "value" => value.clone(),
+                _ => node.owned(name),
+            };
             let answer = system
                 .send(request, node, &names, LIMIT)
                 .await
@@ -88,26 +92,12 @@ impl Upkeep {
                 return Err(failed(answer.in_short()));
             }
             if let Some(place) = &request.value {
-                names.value = plain(&place.read(&answer).map_err(failed)?).map(Cow::into_owned);
+                value = plain(&place.read(&answer).map_err(failed)?).map(Cow::into_owned);
             }
         }
         match self.command.is_empty() {
             true => Ok(()),
             false => node.run(&node.command(&self.command, "upkeep")?).await,
-        }
-    }
-}
-
-struct WithValue<'a> {
-    node: &'a OnNode,
-    value: Option<String>,
-}
-
-impl Names for WithValue<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
-        match name.name.as_str() {
-            "value" => self.value.as_deref().map(Cow::from),
-            _ => self.node.value(name),
         }
     }
 }

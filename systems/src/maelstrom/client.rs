@@ -1,16 +1,15 @@
 //! One client, known to the nodes by a name of its own.
 
 use super::Workload;
-use crate::request::{CONNECT_LIMIT, Failure};
-use crate::{Client, described::OnNode, described::ask::connect};
+use crate::request::{CONNECT_LIMIT, Failure, connect, within};
+use crate::{Client, described::OnNode};
 use async_trait::async_trait;
-use checker::{Op, Outcome, Reason};
+use checker::{Op, Outcome};
 use serde_json::{Value as Json, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 pub struct MaelstromClient {
     workload: Workload,
@@ -34,9 +33,18 @@ impl MaelstromClient {
         }
     }
 
-    async fn connected(&mut self) -> Result<&mut Connection, Failure> {
+    /// The body of the answer. `said` gets what is sent.
+    async fn ask(
+        &mut self,
+        op: &Op,
+        limit: Duration,
+        said: &mut Vec<String>,
+    ) -> Result<Json, Failure> {
         static CLIENTS: AtomicU64 = AtomicU64::new(1);
-        let connection = match self.connection.take() {
+        let unsupported = || Failure::definite(format!("unsupported: {}", op.name()));
+        let mut body = self.workload.request(op).ok_or_else(unsupported)?;
+        let message = said.push_mut(String::new());
+        let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => Connection {
                 stream: BufReader::new(connect(self.node.server(None), CONNECT_LIMIT).await?),
@@ -44,45 +52,13 @@ impl MaelstromClient {
                 asked: 0,
             },
         };
-        Ok(self.connection.insert(connection))
-    }
-
-    /// The message that was sent, and the body of the answer.
-    async fn ask(&mut self, mut body: Json, limit: Duration) -> (String, Result<Json, Failure>) {
-        let node = self.node.node().id().to_string();
-        let connection = match self.connected().await {
-            Ok(connection) => connection,
-            Err(failure) => return (String::new(), Err(failure)),
-        };
         connection.asked += 1;
         body["msg_id"] = connection.asked.into();
-        let message = json!({"src": connection.name, "dest": node, "body": body}).to_string();
-        let answer = timeout(limit, connection.exchange(&message)).await;
-        let answer = match answer {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(error)) => Err(format!("broken: {error}")),
-            Err(_) => Err("timeout".to_owned()),
-        };
-        if answer.is_err() {
-            self.connection = None;
-        }
-        let answer = answer.map_err(|why| Failure::Indefinite(Reason::new(why)));
-        (message, answer)
-    }
-
-    async fn perform(&mut self, op: &Op, limit: Duration) -> (Outcome, Vec<String>) {
-        let Some(body) = self.workload.request(op) else {
-            let reason = Reason::new(format!("unsupported: {}", op.name()));
-            return (Outcome::Fail(reason), Vec::new());
-        };
-        let (message, answer) = self.ask(body, limit).await;
-        match answer {
-            Ok(answer) => (
-                self.workload.outcome(op, &answer),
-                vec![message, answer.to_string()],
-            ),
-            Err(failure) => (failure.outcome(op), vec![message]),
-        }
+        let node = self.node.node().id();
+        *message = json!({"src": connection.name, "dest": node, "body": body}).to_string();
+        let answer = within(limit, connection.exchange(message)).await?;
+        self.connection = Some(connection);
+        Ok(answer)
     }
 }
 
@@ -106,11 +82,17 @@ impl Connection {
 #[async_trait]
 impl Client for MaelstromClient {
     async fn invoke(&mut self, op: &Op, deadline: Duration) -> Outcome {
-        self.perform(op, deadline).await.0
+        self.trace(op, deadline).await.0
     }
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
-        self.perform(op, deadline).await
+        let mut said = Vec::new();
+        let answer = self.ask(op, deadline, &mut said).await;
+        said.extend(answer.iter().map(Json::to_string));
+        match answer {
+            Ok(answer) => (self.workload.outcome(op, &answer), said),
+            Err(failure) => (failure.outcome(op), said),
+        }
     }
 
     fn disconnect(&mut self) {

@@ -7,9 +7,9 @@
 pub(crate) mod client;
 pub mod node;
 
-use crate::request::Failure;
+use crate::request::{self, Failure};
 use checker::history::jsonl::single;
-use checker::{Op, Outcome, Reason, Ret, Value, store};
+use checker::{Op, Outcome, Reason, Ret, store};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -67,8 +67,7 @@ impl Workload {
             return error(op, answer);
         }
         if !kind.ends_with("_ok") {
-            let reason = Reason::new(format!("bad-answer: {answer}"));
-            return Failure::Indefinite(reason).outcome(op);
+            return Failure::bad_answer(answer).outcome(op);
         }
         if op.gives_nothing() {
             return Outcome::Ok(Ret::Done);
@@ -82,23 +81,14 @@ impl Workload {
                 id => id.to_string().into(),
             },
         };
-        match single::given(op, &given) {
-            Ok(given) => Outcome::Ok(given),
-            Err(why) => {
-                let reason = Reason::new(format!("bad-answer: {why}"));
-                Failure::Indefinite(reason).outcome(op)
-            }
-        }
+        request::outcome(op, single::given(op, &given).map_err(Failure::bad_answer))
     }
 }
 
 fn error(op: &Op, answer: &Json) -> Outcome {
     let code = answer["code"].as_i64().unwrap_or_default();
     if let (NO_SUCH_KEY, Op::Read { key }) = (code, op) {
-        return Outcome::Ok(Ret::Value(match store::unwritten(key) {
-            Value::Nil => Value::Nil,
-            unwritten => unwritten,
-        }));
+        return Outcome::Ok(Ret::Value(store::unwritten(key)));
     }
     let text = answer["text"].as_str().unwrap_or_default();
     let reason = Reason::new(format!("error-{code}: {text}"));
@@ -111,6 +101,7 @@ fn error(op: &Op, answer: &Json) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use checker::Value;
 
     #[test]
     fn operations_are_asked_for_in_the_words_of_the_workload() {

@@ -5,7 +5,9 @@
 //! again, so it is repeated until it is answered; a hand-over is repeated only where it was refused.
 
 use super::Strata;
-use crate::{Error, Result};
+use super::status::of_shard;
+use crate::{Admin, Error, Result};
+use async_trait::async_trait;
 use serde_json::{Value, json};
 use std::time::Duration;
 use strata::api::ApiError;
@@ -16,98 +18,78 @@ use tokio::time::Instant;
 const PAUSE: Duration = Duration::from_millis(100);
 /// One attempt: a leader that has lost its majority answers nobody, while another may lead already.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
-
-/// What to ask for, and where.
-pub(super) struct Request {
-    path: &'static str,
-    body: Value,
-    /// Asked for twice is asked for once.
-    repeatable: bool,
-}
-
-impl Request {
-    pub(super) fn transfer(to: Option<usize>) -> Self {
-        Self {
-            path: "/admin/transfer",
-            body: match to {
-                Some(id) => json!({ "to": id }),
-                None => json!({}),
-            },
-            repeatable: false,
-        }
-    }
-
-    pub(super) fn remove(id: usize) -> Self {
-        Self {
-            path: "/admin/members",
-            body: json!({ "remove": { "id": id } }),
-            repeatable: true,
-        }
-    }
-
-    /// Without an address: every server was started with its own way to each of the others, which are as
-    /// many as there are links that can be cut.
-    pub(super) fn add(id: usize) -> Self {
-        Self {
-            path: "/admin/members",
-            body: json!({ "add": { "id": id } }),
-            repeatable: true,
-        }
-    }
-}
+const TRANSFER: &str = "/admin/transfer";
+/// Asked for twice is asked for once.
+const MEMBERS: &str = "/admin/members";
 
 /// Why an attempt came to nothing.
 enum Refusal {
     /// By its nature: asking again changes nothing.
-    Final(String),
+    Final,
     /// It did not take effect.
-    Definite(String),
+    Definite,
     /// It may have, or may yet.
-    Unknown(String),
+    Unknown,
+}
+
+#[async_trait]
+impl Admin for Strata {
+    async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
+        let body = match to {
+            Some(node) => json!({ "to": self.seat(node)?.number }),
+            None => json!({}),
+        };
+        let (shard, end) = (self.shards.in_use(), Instant::now() + limit);
+        self.administer(TRANSFER, body, shard, end).await
+    }
+
+    async fn remove_member(&self, id: &NodeId, limit: Duration) -> Result<()> {
+        self.change_members("remove", id, limit).await
+    }
+
+    /// Without an address: every server was started with its own way to each of the others, which are as
+    /// many as there are links that can be cut.
+    async fn add_member(&self, id: &NodeId, limit: Duration) -> Result<()> {
+        self.change_members("add", id, limit).await
+    }
 }
 
 impl Strata {
     /// Asks the leader of one shard after the other.
-    pub(super) async fn administer_all(&self, request: &Request, limit: Duration) -> Result<()> {
+    async fn change_members(&self, change: &str, id: &NodeId, limit: Duration) -> Result<()> {
+        let body = json!({ change: { "id": self.seat(id)?.number } });
         let end = Instant::now() + limit;
         for shard in 0..self.shards.count {
-            let left = end.saturating_duration_since(Instant::now());
-            self.administer(request, shard, left).await?;
+            self.administer(MEMBERS, body.clone(), shard, end).await?;
         }
         Ok(())
     }
 
-    /// Asks whoever leads this shard, again and again until `limit`.
-    pub(super) async fn administer(
+    /// Asks whoever leads this shard, again and again until `end`.
+    async fn administer(
         &self,
-        request: &Request,
+        path: &str,
+        mut body: Value,
         shard: usize,
-        limit: Duration,
+        end: Instant,
     ) -> Result<()> {
-        let mut body = request.body.clone();
         if self.shards.count > 1 {
             body["shard"] = json!(shard);
         }
-        let request = &Request { body, ..*request };
-        let end = Instant::now() + limit;
         loop {
-            let refusal = match self.leader(shard).await {
-                Ok(leader) => match self.ask_leader(&leader, request, end).await {
+            let (refusal, reason) = match self.leader(shard).await {
+                Ok(leader) => match self.post(&self.url(&leader, path)?, &body, end).await {
                     Ok(()) => return Ok(()),
-                    Err(refusal) => refusal.at(&leader),
+                    Err((refusal, reason)) => (refusal, format!("{leader}: {reason}")),
                 },
-                Err(none) => Refusal::Definite(none.to_string()),
+                Err(none) => (Refusal::Definite, none.to_string()),
             };
-            let (again, reason) = match refusal {
-                Refusal::Final(reason) => (false, reason),
-                Refusal::Definite(reason) => (true, reason),
-                Refusal::Unknown(reason) => (request.repeatable, reason),
-            };
+            let again = matches!(
+                (refusal, path),
+                (Refusal::Definite, _) | (Refusal::Unknown, MEMBERS)
+            );
             if !again || Instant::now() + PAUSE >= end {
-                return Err(Error::Failed(format!(
-                    "strata: {} {}: {reason}",
-                    request.path, request.body
-                )));
+                return Err(Error::Failed(format!("strata: {path} {body}: {reason}")));
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -115,9 +97,9 @@ impl Strata {
 
     /// The node whose server says that it leads, in the highest term of those that say so.
     async fn leader(&self, shard: usize) -> Result<NodeId> {
-        let answers = super::of_shard(&self.survey(&self.env()?).await, shard);
+        let answers = self.survey().await?;
         let leading = answers.into_iter().filter_map(|(node, answer)| {
-            let status = answer.ok()?;
+            let status = of_shard(&answer, shard).ok()?;
             (status.role == "leader").then_some((status.term, node))
         });
         leading
@@ -126,65 +108,41 @@ impl Strata {
             .ok_or_else(|| Error::Failed("no server leads".into()))
     }
 
-    async fn ask_leader(
+    async fn post(
         &self,
-        leader: &NodeId,
-        request: &Request,
+        url: &str,
+        body: &Value,
         end: Instant,
-    ) -> std::result::Result<(), Refusal> {
-        let definite = |error: Error| Refusal::Definite(error.to_string());
-        let env = self.env().map_err(definite)?;
-        let addr = env.client_addr(leader, super::CLIENT_PORT);
+    ) -> std::result::Result<(), (Refusal, String)> {
         let patience = ATTEMPT_LIMIT.min(end.saturating_duration_since(Instant::now()));
-        let sent = self
-            .http
-            .post(format!("http://{addr}{}", request.path))
-            .timeout(patience)
-            .json(&request.body)
-            .send()
-            .await;
-        let response = sent.map_err(Refusal::of)?;
+        let request = self.http.post(url).timeout(patience).json(body);
+        let response = request.send().await.map_err(unanswered)?;
         if response.status().is_success() {
             return Ok(());
         }
         let status = response.status().as_u16();
-        let body = response.bytes().await.map_err(Refusal::of)?;
-        Err(match serde_json::from_slice::<ApiError>(&body) {
-            Ok(error) => Refusal::said(error),
-            Err(_) => Refusal::Final(format!("status {status} without a reason")),
-        })
+        let body = response.bytes().await.map_err(unanswered)?;
+        let error: ApiError = serde_json::from_slice(&body)
+            .map_err(|_| (Refusal::Final, format!("status {status} without a reason")))?;
+        let refusal = match error.code.as_str() {
+            "bad-request" | "last-voter" | "not-voter" | "not-learner" | "other-address" => {
+                Refusal::Final
+            }
+            _ if error.definite => Refusal::Definite,
+            _ => Refusal::Unknown,
+        };
+        Err((refusal, format!("{}: {}", error.code, error.message)))
     }
 }
 
-impl Refusal {
-    fn of(error: reqwest::Error) -> Self {
-        let reason = match error.is_timeout() {
-            true => "no answer in time".to_owned(),
-            false => crate::request::root(&error),
-        };
-        match error.is_connect() {
-            true => Refusal::Definite(reason),
-            false => Refusal::Unknown(reason),
-        }
-    }
-
-    fn said(error: ApiError) -> Self {
-        let reason = format!("{}: {}", error.code, error.message);
-        match error.code.as_str() {
-            "bad-request" | "last-voter" | "not-voter" | "not-learner" | "other-address" => {
-                Refusal::Final(reason)
-            }
-            _ if error.definite => Refusal::Definite(reason),
-            _ => Refusal::Unknown(reason),
-        }
-    }
-
-    fn at(self, node: &NodeId) -> Self {
-        match self {
-            Refusal::Final(reason) => Refusal::Final(format!("{node}: {reason}")),
-            Refusal::Definite(reason) => Refusal::Definite(format!("{node}: {reason}")),
-            Refusal::Unknown(reason) => Refusal::Unknown(format!("{node}: {reason}")),
-        }
+fn unanswered(error: reqwest::Error) -> (Refusal, String) {
+    let reason = match error.is_timeout() {
+        true => "no answer in time".to_owned(),
+        false => crate::request::root(&error),
+    };
+    match error.is_connect() {
+        true => (Refusal::Definite, reason),
+        false => (Refusal::Unknown, reason),
     }
 }
 

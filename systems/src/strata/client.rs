@@ -70,9 +70,7 @@ impl StrataClient {
             self.shards.place(op, &mut kv);
             let left = end.saturating_duration_since(Instant::now());
             let answer = match left.as_millis() {
-                0 => Err(Failure::Definite(Reason::new(
-                    "timeout: not asked any more",
-                ))),
+                0 => Err(Failure::definite("timeout: not asked any more")),
                 _ => self.ask(kv, stale, left).await,
             };
             match exchange.answered(answer) {
@@ -105,22 +103,15 @@ impl StrataClient {
         let status = response.status();
         let body = response.bytes().await.map_err(classify)?;
         if status == reqwest::StatusCode::OK {
-            return serde_json::from_slice(&body)
-                .map_err(|error| Failure::Indefinite(Reason::new(format!("bad-answer: {error}"))));
+            return serde_json::from_slice(&body).map_err(Failure::bad_answer);
         }
-        Err(match serde_json::from_slice::<ApiError>(&body) {
-            Ok(error) => {
-                let reason = Reason::new(format!("{}: {}", error.code, error.message));
-                if error.definite {
-                    Failure::Definite(reason)
-                } else {
-                    Failure::Indefinite(reason)
-                }
-            }
-            Err(_) => Failure::Indefinite(Reason::new(format!(
-                "bad-answer: status {} without a reason",
-                status.as_u16()
-            ))),
+        let unexplained =
+            |_| Failure::bad_answer(format!("status {} without a reason", status.as_u16()));
+        let error: ApiError = serde_json::from_slice(&body).map_err(unexplained)?;
+        let reason = format!("{}: {}", error.code, error.message);
+        Err(match error.definite {
+            true => Failure::definite(reason),
+            false => Failure::indefinite(reason),
         })
     }
 }

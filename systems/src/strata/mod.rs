@@ -1,8 +1,8 @@
 //! strata, the reference system: one `strata serve` per node, spoken to over HTTP.
 //!
 //! [`settings`] is what may be chosen, `client` what becomes of an operation, `admin` how the cluster is told
-//! to change, `shards` where objects are if the keys are divided. A server's name is `n1`,
-//! `n2`, ... by its position among the nodes, which is also how servers name their leader.
+//! to change, `status` what servers say, `shards` where objects are if the keys are divided. A server's name is
+//! `n1`, `n2`, ... by its position among the nodes, which is also how servers name their leader.
 
 mod admin;
 mod archive;
@@ -10,12 +10,12 @@ mod client;
 pub mod operations;
 pub mod settings;
 mod shards;
+mod status;
 
 use crate::{
     Admin, Archive, Client, Error, Guarantees, IntervalSetting, Monitor, Processes, Releases,
-    Result, ServerStatus, Servers, SettingDoc, System, data_folder,
+    Result, Servers, SettingDoc, System, data_folder,
 };
-use admin::Request;
 use async_trait::async_trait;
 use checker::Op;
 use client::StrataClient;
@@ -30,7 +30,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Environment, Node, NodeId, Process, Program};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub const NAME: &str = "strata";
@@ -41,8 +40,6 @@ pub const PEER_PORT: u16 = 7001;
 
 /// Between two looks at a cluster that is not ready.
 const READY_PAUSE: Duration = Duration::from_millis(50);
-/// One answer to `/status` while waiting for a cluster.
-const STATUS_LIMIT: Duration = Duration::from_millis(500);
 
 /// The command of a program that carries strata, and this program itself, whatever has become of its file since it
 /// was started: a run that sees a new build of it goes on with the one that it began with.
@@ -167,20 +164,10 @@ impl Strata {
         }
     }
 
-    /// What every server says of each of its shards.
-    async fn survey(&self, env: &Arc<dyn Environment>) -> Vec<(NodeId, Result<Shown>)> {
-        let mut asking = JoinSet::new();
-        for (i, node) in env.nodes().iter().enumerate() {
-            let (http, url) = (self.http.clone(), status_url(env.as_ref(), node.id()));
-            let (names, shards) = (names(env.as_ref()), self.shards.clone());
-            asking.spawn(async move { (i, ask(&http, &url, STATUS_LIMIT, &names, &shards).await) });
-        }
-        let mut answers = asking.join_all().await;
-        answers.sort_by_key(|(i, _)| *i);
-        answers
-            .into_iter()
-            .map(|(i, answer)| (env.nodes()[i].id().clone(), answer))
-            .collect()
+    /// Where clients ask a node's server for this path.
+    fn url(&self, id: &NodeId, path: &str) -> Result<String> {
+        let server = self.seat(id)?.env.client_addr(id, CLIENT_PORT);
+        Ok(format!("http://{server}{path}"))
     }
 }
 
@@ -230,12 +217,12 @@ impl System for Strata {
         });
         let programs = try_join_all(deploying).await?.into_iter().flatten();
         let programs = programs.collect();
-        let mut deployment = self.deployment.lock();
-        deployment.env = Some(env);
-        deployment.programs = programs;
+        *self.deployment.lock() = Deployment {
+            env: Some(env),
+            programs,
+            ..Deployment::default()
+        };
         self.processes.clear();
-        deployment.wiped.clear();
-        deployment.restores = archive::Restores::default();
         Ok(())
     }
 
@@ -243,10 +230,9 @@ impl System for Strata {
         let env = self.env()?;
         let end = Instant::now() + limit;
         loop {
-            let answers = self.survey(&env).await;
-            let shards = 0..self.shards.count;
-            let why = shards.map(|shard| why_not_ready(&of_shard(&answers, shard)));
-            let Some(why) = why.flatten().next() else {
+            let answers = self.survey().await?;
+            let mut shards = 0..self.shards.count;
+            let Some(why) = shards.find_map(|shard| status::why_not_ready(&answers, shard)) else {
                 return Ok(());
             };
             self.processes.check_all(env.nodes()).await?;
@@ -330,224 +316,8 @@ impl Servers for Strata {
     }
 }
 
-#[async_trait]
-impl Monitor for Strata {
-    async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        let env = self.seat(id)?.env;
-        let url = status_url(env.as_ref(), id);
-        match ask(&self.http, &url, limit, &names(env.as_ref()), &self.shards).await {
-            Ok(shown) => {
-                let mut status = shown.into_shard(self.shards.in_use())?;
-                if self.shards.count > 1 && self.settings.lock().archive().is_some() {
-                    status.archive_lag_ms = self.shards.archive_lag_ms(strata::server::now_ms());
-                }
-                let restore = self.deployment.lock().restores.took_ms(id);
-                status
-                    .recovery_ms
-                    .extend(restore.map(|ms| ("restore".to_owned(), ms)));
-                Ok(status)
-            }
-            Err(error) => Err(self.processes.no_status(id, error).await),
-        }
-    }
-
-    async fn applied(&self, id: &NodeId, limit: Duration) -> Result<Vec<u64>> {
-        let env = self.seat(id)?.env;
-        let url = status_url(env.as_ref(), id);
-        let Shown(shards) =
-            ask(&self.http, &url, limit, &names(env.as_ref()), &self.shards).await?;
-        Ok(shards.iter().filter_map(|shard| shard.applied).collect())
-    }
-
-    fn tells_log_start(&self) -> bool {
-        true
-    }
-}
-
-#[async_trait]
-impl Admin for Strata {
-    async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
-        let to = to.map(|node| self.seat(node)).transpose()?;
-        let request = Request::transfer(to.map(|seat| seat.number));
-        self.administer(&request, self.shards.in_use(), limit).await
-    }
-
-    async fn remove_member(&self, id: &NodeId, limit: Duration) -> Result<()> {
-        let request = Request::remove(self.seat(id)?.number);
-        self.administer_all(&request, limit).await
-    }
-
-    async fn add_member(&self, id: &NodeId, limit: Duration) -> Result<()> {
-        let request = Request::add(self.seat(id)?.number);
-        self.administer_all(&request, limit).await
-    }
-}
-
 fn log(node: &dyn Node) -> PathBuf {
     node.dir().join("strata.log")
-}
-
-fn status_url(env: &dyn Environment, node: &NodeId) -> String {
-    format!("http://{}/status", env.client_addr(node, CLIENT_PORT))
-}
-
-/// Server name to node name.
-fn names(env: &dyn Environment) -> BTreeMap<String, String> {
-    let nodes = env.nodes().iter().enumerate();
-    nodes
-        .map(|(i, node)| (format!("n{}", i + 1), node.id().to_string()))
-        .collect()
-}
-
-async fn ask(
-    http: &reqwest::Client,
-    url: &str,
-    limit: Duration,
-    names: &BTreeMap<String, String>,
-    known: &Shards,
-) -> Result<Shown> {
-    let answer = async {
-        let response = http.get(url).timeout(limit).send().await?;
-        response.error_for_status()?.bytes().await
-    };
-    let body = answer.await.map_err(|error| {
-        Error::Failed(if error.is_timeout() {
-            format!("no answer within {limit:?}")
-        } else {
-            crate::request::root(&error)
-        })
-    })?;
-    let mut status: strata::api::Status = serde_json::from_slice(&body)
-        .map_err(|error| Error::Failed(format!("answer is not a status: {error}")))?;
-    let shards = match std::mem::take(&mut status.shards) {
-        none if none.is_empty() => vec![status],
-        shards => shards,
-    };
-    for (shard, status) in shards.iter().enumerate() {
-        known.note_archived(shard, status.archive.snapshot);
-    }
-    let shards = shards.into_iter().map(|status| translate(status, names));
-    Ok(Shown(shards.collect()))
-}
-
-/// What a server says of each of its shards.
-struct Shown(Vec<ServerStatus>);
-
-impl Shown {
-    fn into_shard(mut self, shard: usize) -> Result<ServerStatus> {
-        match shard < self.0.len() {
-            true => Ok(self.0.swap_remove(shard)),
-            false => Err(Error::Failed(format!("it says nothing of shard {shard}"))),
-        }
-    }
-}
-
-/// What the servers say of one shard.
-fn of_shard(
-    answers: &[(NodeId, Result<Shown>)],
-    shard: usize,
-) -> Vec<(NodeId, Result<ServerStatus>)> {
-    let answers = answers.iter().map(|(node, answer)| {
-        let status = match answer {
-            Ok(Shown(shards)) => Shown(shards.clone()).into_shard(shard),
-            Err(error) => Err(Error::Failed(error.to_string())),
-        };
-        (node.clone(), status)
-    });
-    answers.collect()
-}
-
-fn translate(status: strata::api::Status, names: &BTreeMap<String, String>) -> ServerStatus {
-    // What the log asked for was loaded while it was applied, and counts there.
-    let loaded_bytes = match status.recovery.loads_later {
-        true => 0,
-        false => status.recovery.loaded_bytes,
-    };
-    let node = |server: String| names.get(&server).cloned().unwrap_or(server);
-    // Only who archives knows how far that is.
-    let archives = ["opening", "archiving", "failing", "stopped"];
-    let archives = archives.contains(&status.archive.state.as_str());
-    ServerStatus {
-        role: match status.role.as_str() {
-            "pre-candidate" => "candidate".into(),
-            _ => status.role,
-        },
-        term: status.term,
-        leader: status.leader.map(node),
-        commit: Some(status.commit),
-        applied: Some(status.applied),
-        first_index: Some(status.first_index),
-        last_index: Some(status.last_index),
-        checkpoint_index: Some(status.checkpoint.index),
-        snapshots_installed: Some(status.install.installed),
-        snapshots_installed_total: Some(status.install.installed_total),
-        snapshots_installed_delta: status.install.installed_delta,
-        snapshot_bytes_received: status.install.bytes_received,
-        snapshot_last_bytes: status.install.last_bytes,
-        snapshot_last_full_bytes: status.install.last_full_bytes,
-        snapshot_last_base: status.install.last_base,
-        snapshot_bytes_sent: status.install.bytes_sent,
-        snapshot_bytes_resent: status.install.bytes_resent,
-        checkpoint_chain: status.checkpoint.chain.len() as u64,
-        checkpoint_chain_bytes: status.checkpoint.chain_bytes,
-        checkpoint_last_ms: status.checkpoint.last_duration_ms,
-        checkpoints_written: Some(status.checkpoint.written),
-        checkpoint_bytes_written: status.checkpoint.bytes_written,
-        checkpoint_bytes_changed: status.checkpoint.bytes_changed,
-        checkpoint_longest_pause_us: status.checkpoint.longest_pause_us,
-        voters: status.members.voters.into_iter().map(node).collect(),
-        learners: status.members.learners.into_iter().map(node).collect(),
-        recovery_ms: status.recovery.phases_ms,
-        recovery_counts: BTreeMap::from([
-            (
-                "checkpoint_index".to_owned(),
-                status.recovery.checkpoint_index,
-            ),
-            (
-                "replayed_entries".to_owned(),
-                status.recovery.replayed_entries,
-            ),
-            ("loaded_bytes".to_owned(), loaded_bytes),
-            ("torn_bytes".to_owned(), status.recovery.torn_bytes),
-        ]),
-        archive_index: archives.then_some(status.archive.index),
-        archive_lag_ms: archives.then_some(status.archive.lag_ms),
-        uptime_ms: status.uptime_ms,
-    }
-}
-
-/// What keeps the cluster from serving, by node; nothing when every server follows one leader that has
-/// committed an entry.
-fn why_not_ready(answers: &[(NodeId, Result<ServerStatus>)]) -> Option<String> {
-    let mut leader: Option<(&NodeId, &str)> = None;
-    for (node, answer) in answers {
-        let status = match answer {
-            Ok(status) => status,
-            Err(error) => return Some(format!("{node}: {error}")),
-        };
-        match (status.leader.as_deref(), leader) {
-            (None, _) => return Some(format!("{node} is {} and knows no leader", status.role)),
-            (Some(one), Some((other, another))) if one != another => {
-                return Some(format!("{node} follows {one}, {other} follows {another}"));
-            }
-            (Some(one), _) => leader = Some((node, one)),
-        }
-    }
-    let (_, leader) = leader?;
-    let status = answers
-        .iter()
-        .find(|(node, _)| node.as_str() == leader)
-        .and_then(|(_, answer)| answer.as_ref().ok());
-    match status {
-        Some(status) if status.role != "leader" => {
-            Some(format!("{leader} is followed but is {}", status.role))
-        }
-        Some(status) if status.commit == Some(0) => {
-            Some(format!("{leader} leads but has committed nothing"))
-        }
-        Some(_) => None,
-        None => Some(format!("all follow {leader}, which is no node")),
-    }
 }
 
 /// The program as an absolute path, or what is wrong with it.

@@ -21,6 +21,7 @@
 
 pub use crate::request::Failure;
 
+use crate::request::outcome;
 use checker::store::{self, Shape};
 use checker::{Key, Mop, Op, Outcome, Reason, Ret, Seen, Value};
 use std::sync::Arc;
@@ -31,19 +32,8 @@ use strata::api::{Answer, Condition, KvOp, Scan, Step, Transaction};
 #[derive(Clone, Debug)]
 pub struct Exchange {
     op: Op,
-    /// What was read first, by operations that read before they write.
-    read: Option<String>,
-    asked: Asked,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
-    /// The only request, or the last one.
-    All,
-    /// What a queue or stack holds.
-    Look,
-    /// To take from it what was seen.
-    Take,
+    /// Of a dequeue or pop that has read its queue or stack: what it has asked to take from it.
+    taking: Option<Value>,
 }
 
 /// What comes next.
@@ -56,75 +46,52 @@ pub enum Turn {
 impl Exchange {
     /// The operation and its first request; nothing where strata has no such operation.
     pub fn begin(op: &Op) -> Option<(Self, KvOp)> {
-        let (asked, request) = match op {
-            Op::Dequeue { key } => (Asked::Look, look(queue(key))),
-            Op::Pop { key } => (Asked::Look, look(stack(key))),
-            _ => (Asked::All, request(op)?),
-        };
         let exchange = Self {
             op: op.clone(),
-            read: None,
-            asked,
+            taking: None,
         };
-        Some((exchange, request))
+        Some((exchange, request(op)?))
     }
 
     /// What to do with an answer.
     pub fn answered(&mut self, answer: Result<Answer, Failure>) -> Turn {
-        let took = self.asked == Asked::Take;
-        match (self.asked, answer) {
-            (Asked::Look, Ok(answer)) => self.looked(answer),
-            // Somebody else was first: look again.
-            (Asked::Take, Err(Failure::Definite(reason))) if reason.code() == "cas-mismatch" => {
-                self.asked = Asked::Look;
-                Turn::Ask(look(self.place()))
+        let place = match &self.op {
+            Op::Dequeue { key } => queue(key),
+            Op::Pop { key } => stack(key),
+            op => {
+                // If the answer is not understood it was done, and what it gave is not known.
+                let given = |answer| understood(op, answer).map_err(Failure::Indefinite);
+                return Turn::End(outcome(op, answer.and_then(given)));
             }
-            (Asked::Take, Ok(_)) => Turn::End(self.taken()),
-            (Asked::All, Ok(answer)) => Turn::End(decode(&self.op, answer)),
-            (_, Err(Failure::Definite(reason))) => Turn::End(Outcome::Fail(reason)),
-            (_, Err(Failure::Indefinite(reason))) => {
-                // What only reads changed nothing, so nothing about it is unknown.
-                let changes = took || (self.asked == Asked::All && !self.op.is_read_only());
-                Turn::End(match changes {
-                    true => Outcome::Info(reason),
-                    false => Outcome::Fail(reason),
-                })
+        };
+        match (self.taking.take(), answer) {
+            (None, Ok(answer)) => self.looked(place, answer),
+            // What only reads changed nothing, so nothing about it is unknown.
+            (None, Err(failure)) => Turn::End(Outcome::Fail(failure.reason())),
+            // Somebody else was first: look again.
+            (Some(_), Err(Failure::Definite(reason))) if reason.code() == "cas-mismatch" => {
+                Turn::Ask(look(place))
+            }
+            (Some(value), answer) => {
+                Turn::End(outcome(&self.op, answer.map(|_| Ret::Value(value))))
             }
         }
     }
 
     /// A queue or stack holds this: nothing, or something to take.
-    fn looked(&mut self, answer: Answer) -> Turn {
+    fn looked(&mut self, key: String, answer: Answer) -> Turn {
         let Some(whole) = answer.value.filter(|whole| !whole.is_empty()) else {
             return Turn::End(Outcome::Ok(Ret::Value(Value::Nil)));
         };
-        let rest = match split(&self.op, &whole) {
-            Some((_, rest)) => rest,
-            None => return Turn::End(Outcome::Fail(bad_answer("no values", &whole))),
+        let Some((value, rest)) = split(&self.op, &whole) else {
+            return Turn::End(Outcome::Fail(bad_answer("no values", &whole)));
         };
-        let take = KvOp::Cas {
-            key: self.place(),
-            from: Some(whole.clone()),
+        self.taking = Some(value);
+        Turn::Ask(KvOp::Cas {
+            key,
+            from: Some(whole),
             to: rest,
-        };
-        self.read = Some(whole);
-        self.asked = Asked::Take;
-        Turn::Ask(take)
-    }
-
-    fn taken(&self) -> Outcome {
-        let whole = self.read.as_deref().unwrap_or_default();
-        match split(&self.op, whole) {
-            Some((value, _)) => Outcome::Ok(Ret::Value(value)),
-            None => Outcome::Info(bad_answer("no values", whole)),
-        }
-    }
-
-    fn place(&self) -> String {
-        match &self.op {
-            Op::Pop { key } => stack(key),
-            op => queue(op.key().unwrap_or(&Key::Int(0))),
-        }
+        })
     }
 }
 
@@ -229,16 +196,9 @@ fn request(op: &Op) -> Option<KvOp> {
             limit: MAX_SCAN,
         }),
         Op::List { key } | Op::Poll { key, .. } => look(list(key)),
-        Op::Send { key, value } => KvOp::Txn(Transaction {
-            conditions: Vec::new(),
-            steps: vec![
-                step(&Mop::Append {
-                    key: key.clone(),
-                    value: *value,
-                }),
-                Step::Get { key: list(key) },
-            ],
-        }),
+        Op::Send { key, value } => {
+            unconditional([append(key, *value), Step::Get { key: list(key) }])?
+        }
         Op::Call { .. } => return None,
         Op::Add { key, value } if store::shape(key) == Shape::Set => KvOp::Put {
             key: element(key, *value),
@@ -275,17 +235,10 @@ fn request(op: &Op) -> Option<KvOp> {
                 add(register(to), *amount),
             ],
         }),
-        Op::ReadAll { keys } => reads(keys.iter().map(register).collect())?,
-        Op::Txn { ops } => {
-            let steps: Vec<Step> = ops.iter().map(step).collect();
-            if steps.is_empty() {
-                return None;
-            }
-            KvOp::Txn(Transaction {
-                conditions: Vec::new(),
-                steps,
-            })
+        Op::ReadAll { keys } => {
+            unconditional(keys.iter().map(|key| Step::Get { key: register(key) }))?
         }
+        Op::Txn { ops } => unconditional(ops.iter().map(step))?,
     })
 }
 
@@ -308,14 +261,17 @@ fn add(key: String, amount: i64) -> Step {
     Step::Add { key, amount }
 }
 
-fn reads(keys: Vec<String>) -> Option<KvOp> {
-    let steps: Vec<Step> = keys.into_iter().map(|key| Step::Get { key }).collect();
-    (!steps.is_empty()).then(|| {
-        KvOp::Txn(Transaction {
-            conditions: Vec::new(),
-            steps,
-        })
-    })
+fn append(key: &Key, value: i64) -> Step {
+    Step::Append {
+        key: list(key),
+        value: format!("{value} "),
+    }
+}
+
+/// A transaction of these steps, if there are any.
+fn unconditional(steps: impl IntoIterator<Item = Step>) -> Option<KvOp> {
+    let (conditions, steps) = (Vec::new(), Vec::from_iter(steps));
+    (!steps.is_empty()).then_some(KvOp::Txn(Transaction { conditions, steps }))
 }
 
 fn step(op: &Mop) -> Step {
@@ -329,10 +285,7 @@ fn step(op: &Mop) -> Step {
             },
             None => Step::Delete { key: register(key) },
         },
-        Mop::Append { key, value } => Step::Append {
-            key: list(key),
-            value: format!("{value} "),
-        },
+        Mop::Append { key, value } => append(key, *value),
     }
 }
 
@@ -403,15 +356,6 @@ fn split(op: &Op, whole: &str) -> Option<(Value, String)> {
         _ => whole.split_at(whole.find('\n')? + 1),
     };
     Some((serde_json::from_str(taken).ok()?, rest.to_owned()))
-}
-
-fn decode(op: &Op, answer: Answer) -> Outcome {
-    match understood(op, answer) {
-        Ok(ret) => Outcome::Ok(ret),
-        // It was done, and what it gave is not known.
-        Err(reason) if !op.is_read_only() => Outcome::Info(reason),
-        Err(reason) => Outcome::Fail(reason),
-    }
 }
 
 fn understood(op: &Op, answer: Answer) -> Result<Ret, Reason> {

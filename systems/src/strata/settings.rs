@@ -29,7 +29,8 @@ enum Form {
     Size,
     /// `50ms`, `2s`, `1m`.
     Duration,
-    Choice(&'static [&'static str], &'static str),
+    /// One of `a | b | c`.
+    Choice(&'static str),
     /// Bytes in a second, written as a size.
     Rate,
     /// `always`, `interval=<duration>` or `never`.
@@ -100,17 +101,14 @@ const SETTINGS: &[Setting] = &[
         key: "checkpoint.mode",
         flag: "--checkpoint-mode",
         default: "levels",
-        form: Form::Choice(
-            &["full", "incremental", "levels"],
-            "full | incremental | levels",
-        ),
+        form: Form::Choice("full | incremental | levels"),
         help: "full: all of the state each time; incremental: what changed, in one growing chain; levels: what changed, merged so that the chain stays short",
     },
     Setting {
         key: "checkpoint.capture",
         flag: "--capture",
         default: "cow",
-        form: Form::Choice(&["cow", "dirty-flush", "stop"], "cow | dirty-flush | stop"),
+        form: Form::Choice("cow | dirty-flush | stop"),
         help: "how a checkpoint gets hold of the state: copy-on-write, writing out the changed pages in the background, or stopping the server (for comparison)",
     },
     Setting {
@@ -131,7 +129,7 @@ const SETTINGS: &[Setting] = &[
         key: "load",
         flag: "--load",
         default: "",
-        form: Form::Choice(&["first", "later"], "first | later"),
+        form: Form::Choice("first | later"),
         help: "when a server that starts loads its state: while it serves, what is asked for before the rest, or first of all",
     },
     Setting {
@@ -152,7 +150,7 @@ const SETTINGS: &[Setting] = &[
         key: "log.archive",
         flag: "--log-archive",
         default: "remove",
-        form: Form::Choice(&["remove", "archive"], "remove | archive"),
+        form: Form::Choice("remove | archive"),
         help: "what becomes of files of the log that are no longer needed",
     },
     Setting {
@@ -208,24 +206,21 @@ const SETTINGS: &[Setting] = &[
         key: "disk",
         flag: "--disk",
         default: "direct",
-        form: Form::Choice(&["direct", "power-loss"], "direct | power-loss"),
+        form: Form::Choice("direct | power-loss"),
         help: "power-loss: a kill also loses what was written but not synced",
     },
     Setting {
         key: "reads",
         flag: "--reads",
         default: "linearizable",
-        form: Form::Choice(
-            &["linearizable", "lease", "local"],
-            "linearizable | lease | local",
-        ),
+        form: Form::Choice("linearizable | lease | local"),
         help: "lease: the leader answers without asking the others while it trusts its clock; local: a follower answers from its own state, however old (unsafe)",
     },
     Setting {
         key: "ack",
         flag: "--ack",
         default: "quorum",
-        form: Form::Choice(&["quorum", "leader"], "quorum | leader"),
+        form: Form::Choice("quorum | leader"),
         help: "leader: a write is acknowledged before it is replicated (unsafe)",
     },
     Setting {
@@ -253,7 +248,7 @@ const SETTINGS: &[Setting] = &[
         key: "transfer.mode",
         flag: "--transfer-mode",
         default: "delta",
-        form: Form::Choice(&["delta", "full"], "delta | full"),
+        form: Form::Choice("delta | full"),
         help: "delta: an image brings only what changed since the follower's own checkpoint, where that is still known",
     },
     Setting {
@@ -421,7 +416,7 @@ impl Form {
             Form::Shards => "a whole number from 1 to 256",
             Form::Size => "bytes, as 4096, 64KiB or 8MiB",
             Form::Duration => "a time with its unit, as 50ms, 2s or 1m",
-            Form::Choice(_, allowed) => allowed,
+            Form::Choice(allowed) => allowed,
             Form::Rate => "bytes per second, as 512KiB or 8MiB",
             Form::Sync => "always | interval=<time, as 100ms> | never",
             Form::Retention => {
@@ -438,7 +433,7 @@ impl Form {
             Form::Count(least) => value.parse::<u64>().is_ok_and(|n| n >= *least),
             Form::Size | Form::Rate => bytes(value).is_some_and(|bytes| bytes > 0),
             Form::Duration => units::duration(value).is_some_and(|time| !time.is_zero()),
-            Form::Choice(choices, _) => choices.contains(&value),
+            Form::Choice(choices) => choices.split(" | ").any(|choice| choice == value),
             Form::Sync => match value.split_once('=') {
                 None => matches!(value, "always" | "never"),
                 Some((word, every)) => word == "interval" && Form::Duration.accepts(every),

@@ -56,20 +56,16 @@ pub struct Choice {
 
 /// Tries everything. Takes some milliseconds and blocks.
 pub fn examine() -> Vec<Capability> {
-    let mut found = vec![root()];
-    found.extend(
-        [
-            (Ability::UserNamespaces, attempts::user_namespace as Attempt),
-            (Ability::NetworkNamespaces, attempts::namespaces),
-            (Ability::ProcMount, attempts::proc_mount),
-            (Ability::VirtualLinks, attempts::veth),
-            (Ability::PacketSockets, attempts::packet_socket),
-            (Ability::LoopbackAddresses, loopback_address),
-            (Ability::FaultyDisks, faulty_disks),
-        ]
-        .map(|(ability, attempt)| capability(ability, attempt())),
-    );
-    found
+    vec![
+        root(),
+        capability(Ability::UserNamespaces, attempts::user_namespace()),
+        capability(Ability::NetworkNamespaces, attempts::namespaces()),
+        capability(Ability::ProcMount, attempts::proc_mount()),
+        capability(Ability::VirtualLinks, attempts::veth()),
+        capability(Ability::PacketSockets, attempts::packet_socket()),
+        capability(Ability::LoopbackAddresses, loopback_address()),
+        capability(Ability::FaultyDisks, faulty_disks()),
+    ]
 }
 
 /// Settles on an environment; an error says what the wanted one lacks and how to get it.
@@ -128,8 +124,6 @@ fn missing_for<'a>(known: &Description, found: &'a [Capability]) -> Option<&'a C
         .iter()
         .find(|found| found.status == Status::Missing && known.needs.contains(&found.ability))
 }
-
-type Attempt = fn() -> std::io::Result<()>;
 
 fn root() -> Capability {
     let uid = geteuid();

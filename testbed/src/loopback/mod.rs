@@ -46,8 +46,8 @@ struct Fabric {
     block: Block,
     ends: Ends,
     links: Pairs<Arc<Link>>,
-    routes: Mutex<HashMap<(usize, usize, u16), SocketAddr>>,
-    probes: Pairs<Option<Probe>>,
+    routes: Mutex<HashMap<(End, End, u16), SocketAddr>>,
+    probes: HashMap<(End, End), Probe>,
     tokens: Arc<Tokens>,
     runtime: Mutex<Option<Runtime>>,
 }
@@ -77,11 +77,7 @@ impl Loopback {
             let folder = crate::node_folder(dir, &node)?;
             hosts.push(Arc::new(Host {
                 end,
-                place: Workplace {
-                    node,
-                    dir: folder,
-                    confinement: None,
-                },
+                place: Workplace::open(node, folder),
                 fabric: fabric.clone(),
                 spawner: spawner.clone(),
             }));
@@ -167,13 +163,8 @@ impl Network for Fabric {
     }
 
     async fn probe(&self, from: &NodeId, to: &NodeId, limit: Duration) -> Result<bool> {
-        let (source, target) = self.ends.pair(from, to)?;
-        match self.probes.get(source, target) {
-            Some(probe) => probe.send(&self.tokens, limit).await,
-            None => Err(Error::Failed(format!(
-                "there is no link from {from} to {to}"
-            ))),
-        }
+        let probe = &self.probes[&self.ends.pair(from, to)?];
+        probe.send(&self.tokens, limit).await
     }
 }
 
@@ -189,7 +180,7 @@ impl Fabric {
             block: Block::claim()?,
             links: Pairs::new(&ends, || Arc::new(Link::new())),
             routes: Mutex::new(HashMap::new()),
-            probes: Pairs::new(&ends, || None),
+            probes: HashMap::new(),
             tokens: Arc::new(Tokens::default()),
             runtime: Mutex::new(Some(runtime)),
             ends,
@@ -201,14 +192,16 @@ impl Fabric {
     async fn connect_probes(&mut self) -> Result<()> {
         let mut ports = HashMap::new();
         for end in self.ends.all() {
-            let (listener, port) = probe::open_sink(self.block.node(end))?;
+            let own = self.block.node(end);
+            let failed = Error::io(format!("listen for probes on {own}"));
+            let (listener, sink) = proxy::listen((own, 0).into()).map_err(failed)?;
             self.run(probe::sink(listener, self.tokens.clone()));
-            ports.insert(end.index(), port);
+            ports.insert(end, sink.port());
         }
         for (from, to) in self.ends.pairs() {
-            let route = self.bind_route(from, to, ports[&to.index()])?;
+            let route = self.bind_route(from, to, ports[&to])?;
             let probe = Probe::connect(route).await?;
-            *self.probes.get_mut(from, to) = Some(probe);
+            self.probes.insert((from, to), probe);
         }
         Ok(())
     }
@@ -236,7 +229,7 @@ impl Fabric {
 
     fn bind_route(&self, from: End, to: End, port: u16) -> Result<SocketAddr> {
         let mut routes = lock(&self.routes);
-        let key = (from.index(), to.index(), port);
+        let key = (from, to, port);
         if let Some(address) = routes.get(&key) {
             return Ok(*address);
         }

@@ -7,7 +7,7 @@
 use crate::process::lock;
 use crate::{Error, Result};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -91,17 +91,6 @@ async fn open(route: SocketAddr) -> Result<TcpStream> {
     stream
         .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
         .map_err(Error::io(format!("connect the probe to {route}")))
-}
-
-/// Opens the sink of a node.
-pub(super) fn open_sink(address: IpAddr) -> Result<(std::net::TcpListener, u16)> {
-    let open = || {
-        let listener = std::net::TcpListener::bind((address, 0))?;
-        listener.set_nonblocking(true)?;
-        let port = listener.local_addr()?.port();
-        Ok((listener, port))
-    };
-    open().map_err(Error::io(format!("listen for probes on {address}")))
 }
 
 /// Takes in tokens until the task is dropped.

@@ -90,10 +90,7 @@ async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut Joi
 /// Returns when the target takes connections again, or when a cut hides whether it does.
 async fn absent(route: &Route, connections: &mut JoinSet<Dial>) {
     loop {
-        if !route.forth.is_open() || !route.back.is_open() {
-            return;
-        }
-        if dial(route).await.is_ok() {
+        if !route.forth.is_open() || !route.back.is_open() || dial(route).await.is_ok() {
             return;
         }
         tokio::select! {

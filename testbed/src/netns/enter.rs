@@ -176,7 +176,7 @@ fn attend(signals: &SignalFd, child: Pid) -> Result<Entered> {
         };
         match Signal::try_from(signal) {
             Ok(Signal::SIGCHLD) => match reap(child) {
-                Some(WaitStatus::Exited(_, code)) => return Ok(Entered::Done(exit_code(code))),
+                Some(WaitStatus::Exited(_, code)) => return Ok(Entered::Done(code as u8)),
                 Some(other) => return Err(ended_badly(other)),
                 None => {}
             },
@@ -198,10 +198,6 @@ fn reap(child: Pid) -> Option<WaitStatus> {
             Ok(_) => {}
         }
     }
-}
-
-fn exit_code(code: i32) -> u8 {
-    u8::try_from(code & 0xff).expect("a byte after masking")
 }
 
 fn ended_badly(status: WaitStatus) -> Error {

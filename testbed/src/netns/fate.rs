@@ -1,6 +1,8 @@
 //! What happens to packets on a directed link: its quality, its counters, and the decision on one packet.
 
 use crate::{LinkCounters, LinkQuality};
+use rand::RngExt;
+use rand_pcg::Pcg64;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -30,11 +32,6 @@ pub(super) enum PacketAction {
     Drop,
     Pass { delay: Duration, copies: u8 },
 }
-
-/// Small and quick random numbers (xorshift64*, Vigna 2016) for decisions on packets. Which packets are
-/// on a link is the kernel's timing, so a seed would not make a run repeatable.
-#[derive(Debug)]
-pub(super) struct Dice(u64);
 
 impl Link {
     pub fn cut(&self) {
@@ -79,7 +76,7 @@ impl Link {
     }
 
     /// Decides on one packet, and counts it unless it may go on: that is counted when it does.
-    pub fn decide(&self, dice: &mut Dice) -> PacketAction {
+    pub fn decide(&self, dice: &mut Pcg64) -> PacketAction {
         if self.stops() {
             return PacketAction::Drop;
         }
@@ -90,7 +87,7 @@ impl Link {
         let mut delay_ns = self.delay_ns.load(Relaxed);
         let jitter_ns = self.jitter_ns.load(Relaxed);
         if jitter_ns > 0 {
-            delay_ns = delay_ns.saturating_add(dice.roll() % jitter_ns);
+            delay_ns = delay_ns.saturating_add(dice.random_range(0..jitter_ns));
         }
         let twice = self.duplicate.hit(dice);
         self.doubled.fetch_add(u64::from(twice), Relaxed);
@@ -132,25 +129,11 @@ impl Chance {
         self.0.store(share as u32, Relaxed);
     }
 
-    fn hit(&self, dice: &mut Dice) -> bool {
+    fn hit(&self, dice: &mut Pcg64) -> bool {
         match self.0.load(Relaxed) {
             0 => false,
-            u32::MAX => true,
-            share => (dice.roll() >> 32) < u64::from(share),
+            share => dice.random_ratio(share, u32::MAX),
         }
-    }
-}
-
-impl Dice {
-    pub fn new(seed: u64) -> Self {
-        Self(seed | 1)
-    }
-
-    fn roll(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
     }
 }
 
@@ -161,9 +144,10 @@ fn nanoseconds(time: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rand::SeedableRng;
 
     fn fates(quality: LinkQuality, packets: usize) -> (Link, Vec<PacketAction>) {
-        let (link, mut dice) = (Link::default(), Dice::new(7));
+        let (link, mut dice) = (Link::default(), Pcg64::seed_from_u64(7));
         link.shape(&quality);
         let fates = (0..packets).map(|_| link.decide(&mut dice)).collect();
         (link, fates)
@@ -182,7 +166,7 @@ mod tests {
 
     #[test]
     fn a_cut_link_passes_nothing_and_counts_it_until_mended() {
-        let (link, mut dice) = (Link::default(), Dice::new(1));
+        let (link, mut dice) = (Link::default(), Pcg64::seed_from_u64(1));
         link.cut();
         assert_eq!(link.decide(&mut dice), PacketAction::Drop);
         link.mend();

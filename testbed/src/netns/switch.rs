@@ -6,7 +6,7 @@
 //! calls.
 
 use super::address;
-use super::fate::{Dice, Link, PacketAction};
+use super::fate::{Link, PacketAction};
 use super::packet::{self, HEADER};
 use crate::ends::{End, Ends, Pairs};
 use crate::{Error, Result};
@@ -14,8 +14,9 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::socket::{MsgFlags, recv, send};
 use nix::sys::time::TimeSpec;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use rand::SeedableRng;
+use rand_pcg::Pcg64;
+use std::collections::BTreeMap;
 use std::io::{PipeReader, PipeWriter};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::{Arc, Mutex};
@@ -88,10 +89,9 @@ struct Port {
 
 struct Forwarding<'a> {
     ports: &'a [Port],
-    /// The number of the port for each host part of an address.
-    by_host: [Option<u8>; 256],
     links: &'a Pairs<Link>,
-    dice: Dice,
+    /// Which packets are on a link is the kernel's timing, so the run's seed would not make it repeatable.
+    dice: Pcg64,
     delayed: Delayed,
     /// By the ports that they come from and go to, in their order.
     held: BTreeMap<(usize, usize), Vec<Vec<u8>>>,
@@ -100,16 +100,13 @@ struct Forwarding<'a> {
 /// Packets that wait for their time.
 #[derive(Default)]
 struct Delayed {
-    queue: BinaryHeap<Reverse<Waiting>>,
+    /// By the time they are due, then by arrival.
+    queue: BTreeMap<(Instant, u64), Waiting>,
     bytes: usize,
     order: u64,
 }
 
-/// Ordered by the time it is due, then by arrival.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Waiting {
-    due: Instant,
-    order: u64,
     from: usize,
     to: usize,
     frame: Vec<u8>,
@@ -119,9 +116,8 @@ struct Waiting {
 fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
     let mut forwarding = Forwarding {
         ports,
-        by_host: by_host(ports),
         links,
-        dice: Dice::new((u64::from(std::process::id()) << 32) | 0x9E37_79B9),
+        dice: Pcg64::seed_from_u64(std::process::id().into()),
         delayed: Delayed::default(),
         held: BTreeMap::new(),
     };
@@ -261,7 +257,7 @@ impl<'a> Forwarding<'a> {
 
     fn destination(&self, frame: &[u8]) -> Option<usize> {
         let host = address::host(ipv4_destination(frame.get(HEADER..)?)?)?;
-        self.by_host[usize::from(host)].map(usize::from)
+        self.ports.iter().position(|port| port.end.octet() == host)
     }
 }
 
@@ -273,39 +269,23 @@ impl Delayed {
         }
         self.bytes += frame.len();
         self.order += 1;
-        self.queue.push(Reverse(Waiting {
-            due: Instant::now() + delay,
-            order: self.order,
-            from,
-            to,
-            frame: frame.to_vec(),
-        }));
+        let (turn, frame) = ((Instant::now() + delay, self.order), frame.to_vec());
+        self.queue.insert(turn, Waiting { from, to, frame });
         true
     }
 
     /// How long until the next packet is due.
     fn next(&self) -> Option<Duration> {
-        let Reverse(first) = self.queue.peek()?;
-        Some(first.due.saturating_duration_since(Instant::now()))
+        let (due, _) = self.queue.keys().next()?;
+        Some(due.saturating_duration_since(Instant::now()))
     }
 
     fn take_due(&mut self, now: Instant) -> Option<Waiting> {
-        let Reverse(first) = self.queue.peek()?;
-        if first.due > now {
-            return None;
-        }
-        let Reverse(waiting) = self.queue.pop()?;
+        let first = self.queue.first_entry()?;
+        let waiting = (first.key().0 <= now).then(|| first.remove())?;
         self.bytes -= waiting.frame.len();
         Some(waiting)
     }
-}
-
-fn by_host(ports: &[Port]) -> [Option<u8>; 256] {
-    let mut table = [None; 256];
-    for (number, port) in (0u8..).zip(ports) {
-        table[usize::from(port.end.octet())] = Some(number);
-    }
-    table
 }
 
 fn ipv4_destination(frame: &[u8]) -> Option<[u8; 4]> {

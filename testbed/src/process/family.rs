@@ -3,12 +3,12 @@
 //!
 //! Programs are started as reapers of their orphans (see `child`), so that whatever comes from them stays below them.
 
-use super::stat;
+use super::{stat, within};
 use crate::{Process, ProcessState};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// For all to stand still, and for those that were killed to end.
 const LIMIT: Duration = Duration::from_secs(1);
@@ -26,11 +26,10 @@ pub fn signal_below(root: &Process, signal: Signal) {
 /// Stops a process and everything below it, until all stand still and none is new: what the kernel lists while processes
 /// start, end and lose their parents may lack some. Returns those below.
 pub fn freeze(root: &Process) -> Vec<Process> {
-    let end = Instant::now() + LIMIT;
     let mut known: Vec<Process> = Vec::new();
     let mut quiet = 0;
     send(root, Signal::SIGSTOP);
-    loop {
+    within(LIMIT, PAUSE, || {
         let new = members(root)
             .into_iter()
             .filter(|member| !known.contains(member));
@@ -39,12 +38,9 @@ pub fn freeze(root: &Process) -> Vec<Process> {
         quiet = if new.is_empty() { quiet + 1 } else { 0 };
         known.extend(new);
         let moves = |process: &Process| stat::state(process) == ProcessState::Running;
-        let moving = known.iter().chain([root]).any(moves);
-        if (quiet >= QUIET && !moving) || Instant::now() >= end {
-            return known;
-        }
-        std::thread::sleep(PAUSE);
-    }
+        quiet >= QUIET && !known.iter().chain([root]).any(moves)
+    });
+    known
 }
 
 /// Ends processes and waits until they are gone. Returns those that are not after a bound.
@@ -52,14 +48,11 @@ pub fn end(mut members: Vec<Process>) -> Vec<Process> {
     members
         .iter()
         .for_each(|member| send(member, Signal::SIGKILL));
-    let end = Instant::now() + LIMIT;
-    loop {
+    within(LIMIT, PAUSE, || {
         members.retain(|member| stat::state(member) != ProcessState::Gone);
-        if members.is_empty() || Instant::now() >= end {
-            return members;
-        }
-        std::thread::sleep(PAUSE);
-    }
+        members.is_empty()
+    });
+    members
 }
 
 fn send(process: &Process, signal: Signal) {
@@ -77,14 +70,8 @@ pub fn is_alone(process: &Process) -> bool {
 /// All processes below one.
 pub(super) fn members(root: &Process) -> Vec<Process> {
     let ids = below(root.pid).into_iter();
-    let members = ids.filter_map(|pid| {
-        Some(Process {
-            node: root.node.clone(),
-            pid,
-            started: stat::read(pid).ok()?.started,
-        })
-    });
-    members.collect()
+    ids.flat_map(|pid| stat::identify(root.node.clone(), pid))
+        .collect()
 }
 
 /// The ids of all processes below one, nearest first.
@@ -113,6 +100,7 @@ mod tests {
     use super::*;
     use crate::process::{Spawner, Workplace, await_state};
     use crate::{NodeId, Program, Signal as Order};
+    use std::time::Instant;
 
     const LIMIT: Duration = Duration::from_secs(5);
 

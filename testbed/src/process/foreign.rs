@@ -3,12 +3,12 @@
 //! Unlike with our own there is a moment, between the look at the start time and the signal, in which the
 //! process may end and its id be used again.
 
-use super::stat;
+use super::{stat, within};
 use crate::{Error, Process, ProcessState, Result};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -18,20 +18,21 @@ const KILL_LIMIT: Duration = Duration::from_secs(5);
 /// Ends such a process: asks it to and waits so long, unless `grace` is zero; then kills it with its group. Returns
 /// whether it was still there. An id that belongs to another process by now is left alone. Blocks.
 pub fn end_foreign(process: &Process, grace: Duration) -> Result<bool> {
-    if gone(process) {
+    let gone = || stat::state(process) == ProcessState::Gone;
+    if gone() {
         return Ok(false);
     }
     let pid = Pid::from_raw(process.pid);
     if !grace.is_zero() {
         told(process, kill(pid, Signal::SIGTERM))?;
-        if gone_within(process, grace) {
+        if within(grace, PAUSE, gone) {
             return Ok(true);
         }
     }
     // It may lead no group; while it lives, no other group can have its number.
     told(process, killpg(pid, Signal::SIGKILL))?;
     told(process, kill(pid, Signal::SIGKILL))?;
-    match gone_within(process, KILL_LIMIT) {
+    match within(KILL_LIMIT, PAUSE, gone) {
         true => Ok(true),
         false => Err(Error::Failed(format!(
             "{}: process {pid} is still there {KILL_LIMIT:?} after it was killed",
@@ -49,21 +50,6 @@ fn told(process: &Process, sent: nix::Result<()>) -> Result<()> {
             Err(Error::system(what)(errno))
         }
     }
-}
-
-fn gone(process: &Process) -> bool {
-    stat::state(process) == ProcessState::Gone
-}
-
-fn gone_within(process: &Process, limit: Duration) -> bool {
-    let end = Instant::now() + limit;
-    while !gone(process) {
-        if Instant::now() >= end {
-            return false;
-        }
-        std::thread::sleep(PAUSE);
-    }
-    true
 }
 
 #[cfg(test)]

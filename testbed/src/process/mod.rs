@@ -26,9 +26,10 @@ pub use foreign::end_foreign;
 pub use inherit::close_files_on_exec;
 pub use stat::boot;
 
+use crate::files::{at, make_folder};
 use crate::{Error, NodeId, Process, ProcessState, Program, Result, Signal};
 use nix::errno::Errno;
-use nix::sys::signal::killpg;
+use nix::sys::signal::{SIGCONT, SIGKILL, SIGSTOP, SIGTERM, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
 use nix::unistd::Pid;
 use orphans::Orphans;
@@ -36,16 +37,13 @@ use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// How often a wait for a state looks at `/proc`.
 const STATE_POLL: Duration = Duration::from_millis(2);
-
-/// Variables of this environment that only concern the harness and are not handed to programs.
-const PRIVATE_VARIABLES: [&str; 1] = [crate::STAGE_VARIABLE];
 
 /// Starts programs and keeps account of those that live. Dropping it ends every one of them.
 pub struct Spawner {
@@ -73,7 +71,6 @@ struct Job {
 #[derive(Default)]
 struct Children {
     live: Mutex<BTreeMap<i32, Process>>,
-    reaped: Condvar,
 }
 
 impl Workplace {
@@ -145,19 +142,16 @@ impl Spawner {
             killpg(group, signal).map_err(Error::system(what))
         };
         match signal {
-            Signal::Terminate => send(kernel_signal(signal)),
-            Signal::Stop | Signal::Continue => {
-                send(kernel_signal(signal))?;
-                family::signal_below(process, kernel_signal(signal));
-                Ok(())
-            }
+            Signal::Terminate => send(SIGTERM),
+            Signal::Stop => send(SIGSTOP).map(|()| family::signal_below(process, SIGSTOP)),
+            Signal::Continue => send(SIGCONT).map(|()| family::signal_below(process, SIGCONT)),
             Signal::Kill => {
                 // Those that are below it are found only as long as it lives.
                 let below = match family::is_alone(process) {
                     true => Vec::new(),
                     false => family::freeze(process),
                 };
-                send(kernel_signal(signal))?;
+                send(SIGKILL)?;
                 match family::end(below).first() {
                     None => Ok(()),
                     Some(left) => Err(Error::Failed(format!(
@@ -195,17 +189,9 @@ impl Spawner {
 impl Drop for Spawner {
     fn drop(&mut self) {
         let _thread = lock(&self.jobs).take();
-        let deadline = Instant::now() + Duration::from_secs(2);
         self.children.kill();
-        let mut live = lock(&self.children.live);
-        while !live.is_empty() && Instant::now() < deadline {
-            live = self
-                .children
-                .reaped
-                .wait_timeout(live, Duration::from_millis(100))
-                .unwrap_or_else(|poisoned| poisoned.into_inner())
-                .0;
-        }
+        let all_reaped = || lock(&self.children.live).is_empty();
+        within(Duration::from_secs(2), STATE_POLL, all_reaped);
     }
 }
 
@@ -218,7 +204,7 @@ impl Children {
                 family::end(family::freeze(process));
             }
             // A group that consists of a zombie alone can't be signalled; the reaper is on its way.
-            let _ = killpg(Pid::from_raw(*pid), nix::sys::signal::SIGKILL);
+            let _ = killpg(Pid::from_raw(*pid), SIGKILL);
         }
         live.keys().copied().collect()
     }
@@ -228,10 +214,9 @@ impl Children {
         let ended = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while let Err(Errno::EINTR) = waitid(Id::Pid(pid), ended) {}
         let mut live = lock(&self.live);
-        let _ = killpg(pid, nix::sys::signal::SIGKILL);
+        let _ = killpg(pid, SIGKILL);
         while let Err(Errno::EINTR) = waitpid(pid, None) {}
         live.remove(&pid.as_raw());
-        self.reaped.notify_all();
     }
 }
 
@@ -257,15 +242,24 @@ pub async fn await_state(
     }
 }
 
+/// Whether something is so within a limit, at one of the looks that are so far apart. Blocks.
+pub fn within(limit: Duration, pause: Duration, mut is_so: impl FnMut() -> bool) -> bool {
+    let end = Instant::now() + limit;
+    while !is_so() {
+        if Instant::now() >= end {
+            return false;
+        }
+        thread::sleep(pause);
+    }
+    true
+}
+
 fn command(place: &Workplace, program: &Program) -> Result<Command> {
-    std::fs::create_dir_all(&place.dir).map_err(Error::io(place.dir.display().to_string()))?;
+    make_folder(&place.dir)?;
     // The program is started in another folder than this process is in.
-    let path = std::path::absolute(&program.path)
-        .map_err(Error::io(program.path.display().to_string()))?;
+    let path = std::path::absolute(&program.path).map_err(at(&program.path))?;
     let log = open_log(&program.log)?;
-    let errors = log
-        .try_clone()
-        .map_err(Error::io(program.log.display().to_string()))?;
+    let errors = log.try_clone().map_err(at(&program.log))?;
     let mut command = Command::new(path);
     command
         .args(&program.args)
@@ -273,9 +267,7 @@ fn command(place: &Workplace, program: &Program) -> Result<Command> {
         .stdin(Stdio::null())
         .stdout(log)
         .stderr(errors);
-    for name in PRIVATE_VARIABLES {
-        command.env_remove(name);
-    }
+    command.env_remove(crate::STAGE_VARIABLE);
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     close_files_on_exec(&mut command);
     child::tie_to_parent(&mut command, place.confinement.clone());
@@ -284,13 +276,13 @@ fn command(place: &Workplace, program: &Program) -> Result<Command> {
 
 fn open_log(path: &Path) -> Result<std::fs::File> {
     if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder).map_err(Error::io(folder.display().to_string()))?;
+        make_folder(folder)?;
     }
     OpenOptions::new()
         .create(true)
         .append(true)
         .open(path)
-        .map_err(Error::io(path.display().to_string()))
+        .map_err(at(path))
 }
 
 /// Runs on the spawner's thread.
@@ -301,10 +293,8 @@ fn start(command: &mut Command, node: NodeId, children: &Arc<Children>) -> Resul
         .map_err(Error::io(format!("{node}: start {program}")))?;
     let pid = child.id() as i32;
     // The child is not reaped yet, so its entry exists even if it has already ended.
-    let started = stat::read(pid)
-        .map_err(Error::io(format!("{node}: read /proc/{pid}/stat")))?
-        .started;
-    let process = Process { node, pid, started };
+    let unread = Error::io(format!("{node}: read /proc/{pid}/stat"));
+    let process = stat::identify(node, pid).map_err(unread)?;
     lock(&children.live).insert(pid, process.clone());
     let account = children.clone();
     thread::Builder::new()
@@ -312,15 +302,6 @@ fn start(command: &mut Command, node: NodeId, children: &Arc<Children>) -> Resul
         .spawn(move || account.reap(Pid::from_raw(pid)))
         .map_err(Error::io("start the thread that reaps a process"))?;
     Ok(process)
-}
-
-fn kernel_signal(signal: Signal) -> nix::sys::signal::Signal {
-    match signal {
-        Signal::Kill => nix::sys::signal::SIGKILL,
-        Signal::Stop => nix::sys::signal::SIGSTOP,
-        Signal::Continue => nix::sys::signal::SIGCONT,
-        Signal::Terminate => nix::sys::signal::SIGTERM,
-    }
 }
 
 /// A panic while one of our locks was held leaves plain data behind: it stays usable.

@@ -1,6 +1,6 @@
 //! What the kernel says of a process in `/proc/<pid>/stat`.
 
-use crate::{Error, Process, ProcessState, Result};
+use crate::{Error, NodeId, Process, ProcessState, Result};
 use nix::unistd::{SysconfVar, sysconf};
 use std::time::Duration;
 use std::{fs, io};
@@ -21,6 +21,12 @@ pub struct Stat {
 pub fn read(pid: i32) -> io::Result<Stat> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "unexpected form"))
+}
+
+/// The process that has this id now.
+pub fn identify(node: NodeId, pid: i32) -> io::Result<Process> {
+    let started = read(pid)?.started;
+    Ok(Process { node, pid, started })
 }
 
 /// Changes whenever this machine starts anew, be it a real one or one of namespaces with a first process of its own.

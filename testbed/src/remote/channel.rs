@@ -29,6 +29,7 @@ pub trait Host: Send + Sync {
     async fn deliver_tree(&self, name: &str, _sha256: &str, _tree: Arc<Tree>) -> Result<PathBuf> {
         Err(Error::Unsupported(format!("{name} can't be brought there")))
     }
+
     /// The agent's program there.
     fn agent(&self) -> Option<PathBuf> {
         None
@@ -100,6 +101,7 @@ pub struct Channel {
     closed: AtomicBool,
 }
 
+#[derive(Default)]
 struct Shared {
     /// Replies that are awaited, by the number of the request; with the connection that it went out on.
     awaited: Mutex<HashMap<u64, oneshot::Sender<Reply>>>,
@@ -107,7 +109,7 @@ struct Shared {
     out: watch::Sender<Option<mpsc::UnboundedSender<Vec<u8>>>>,
     gaps: Mutex<Vec<Gap>>,
     /// When anything came last.
-    heard: Mutex<Instant>,
+    heard: Mutex<Option<Instant>>,
     /// Which agent it was: one that is met later may be another, which knows nothing of what the first one did.
     agent: Mutex<Option<AgentId>>,
     /// What such a one is told first.
@@ -124,21 +126,10 @@ impl Channel {
     /// error.
     pub async fn open(node: NodeId, host: Arc<dyn Host>) -> Result<Self> {
         let stream = host.connect().await?;
-        let shared = Arc::new(Shared {
-            awaited: Mutex::default(),
-            out: watch::Sender::new(None),
-            gaps: Mutex::default(),
-            heard: Mutex::new(Instant::now()),
-            agent: Mutex::default(),
-            first: Mutex::default(),
-            clocks: Mutex::default(),
-            resetting: AtomicBool::default(),
-            lost: Mutex::default(),
-        });
-        let greeted = greet(stream, &shared).await;
-        let greeted = greeted
+        let shared = Arc::new(Shared::default());
+        let (greeted, facts) = greet(stream, &shared)
+            .await
             .map_err(|why| Error::Failed(format!("{node}: its agent does not start: {why}")))?;
-        let facts = greeted.facts.clone();
         let keeping = tokio::spawn(keep(node.clone(), host, greeted, shared.clone()));
         Ok(Self {
             node,
@@ -222,20 +213,18 @@ impl Channel {
                 break;
             }
             match tokio::time::timeout(limit.min(left), self.once(&ask)).await {
-                // The signal that was asked for before, and whose answer was lost, has ended it.
-                Ok(Some(Reply {
-                    answer: Err(Refusal::Gone(_)),
-                    at_ns,
-                    ..
-                })) if attempt > 0 && ask.ends() => return Ok((AgentAnswer::Done, at_ns)),
-                Ok(Some(Reply { answer, at_ns, .. })) => {
-                    let answer = answer.map_err(|refusal| refusal.at(&self.node))?;
-                    return Ok((answer, at_ns));
+                Ok(Some(reply)) => {
+                    let answer = match reply.answer {
+                        // The signal that was asked for before, and whose answer was lost, has ended it.
+                        Err(Refusal::Gone(_)) if attempt > 0 && ask.ends() => AgentAnswer::Done,
+                        answer => answer.map_err(|refusal| refusal.at(&self.node))?,
+                    };
+                    return Ok((answer, reply.at_ns));
                 }
                 Ok(None) if self.is_closed() => break,
                 // The connection broke.
                 Ok(None) => tokio::time::sleep(PAUSE).await,
-                Err(_) if self.was_heard_since(began) => {
+                Err(_) if *lock(&self.shared.heard) >= Some(began) => {
                     return Err(Error::Failed(format!(
                         "{}: its agent does not answer within {limit:?}",
                         self.node
@@ -251,9 +240,7 @@ impl Channel {
     /// Until when a connection is waited for.
     fn given_up(&self, latest: Instant) -> Instant {
         match lock(&self.shared.gaps).last() {
-            Some(Gap {
-                lost, back: None, ..
-            }) => latest.min(*lost + RETURN),
+            Some(gap) if gap.back.is_none() => latest.min(gap.lost + RETURN),
             _ => latest,
         }
     }
@@ -264,10 +251,6 @@ impl Channel {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.silence())),
         }
-    }
-
-    fn was_heard_since(&self, moment: Instant) -> bool {
-        *lock(&self.shared.heard) >= moment
     }
 
     /// Asks the last thing, after which no connection is made any more.
@@ -360,12 +343,11 @@ impl Ask {
     }
 }
 
-/// A connection whose agent has said who it is, and is ready for requests.
-struct Greeted {
+/// A [`Stream`] that is read line by line.
+struct Connection {
     lines: Lines,
     to: Box<dyn AsyncWrite + Send + Unpin>,
     said: Said,
-    facts: Facts,
 }
 
 /// Replies as they come.
@@ -375,7 +357,7 @@ impl Lines {
     /// The next reply, or why there is none. A long line over a slow connection is no silence.
     async fn next(
         &mut self,
-        heard: &Mutex<Instant>,
+        shared: &Shared,
         limit: Duration,
     ) -> std::result::Result<Reply, String> {
         let mut line = Vec::new();
@@ -386,7 +368,7 @@ impl Lines {
                 Ok(Ok([])) => return Err("the other side ended it".to_owned()),
                 Ok(Ok(piece)) => piece,
             };
-            *lock(heard) = Instant::now();
+            *lock(&shared.heard) = Some(Instant::now());
             let end = piece.iter().position(|byte| *byte == b'\n');
             let count = end.map_or(piece.len(), |at| at + 1);
             line.extend(&piece[..count]);
@@ -404,16 +386,20 @@ impl Lines {
 
 /// Has the agent say who it is, and tells one that took the place of another what comes first; only then anything else
 /// is asked. Why there is no conversation, otherwise: what the other side said of it, if it did.
-async fn greet(stream: Stream, shared: &Shared) -> std::result::Result<Greeted, String> {
-    let Stream { from, mut to, said } = stream;
+async fn greet(
+    stream: Stream,
+    shared: &Shared,
+) -> std::result::Result<(Connection, Facts), String> {
+    let Stream { from, to, said } = stream;
     let limit = match lock(&shared.agent).is_some() {
         true => GREET,
         false => GREET_FIRST,
     };
-    let mut lines = Lines(BufReader::new(from));
+    let lines = Lines(BufReader::new(from));
+    let mut connection = Connection { lines, to, said };
     let greeting = async {
         let hello = Ask::Hello { version: VERSION };
-        let facts = match first_answer(&mut lines, &mut to, &hello, shared, limit).await? {
+        let facts = match first_answer(&mut connection, &hello, shared, limit).await? {
             AgentAnswer::Hello(facts) if facts.version == VERSION => facts,
             AgentAnswer::Hello(facts) => {
                 return Err(format!(
@@ -433,7 +419,7 @@ async fn greet(stream: Stream, shared: &Shared) -> std::result::Result<Greeted, 
             }
             let again = lock(&shared.first).clone();
             if let Some(ask) = again {
-                first_answer(&mut lines, &mut to, &ask, shared, limit).await?;
+                first_answer(&mut connection, &ask, shared, limit).await?;
             }
             let mut why = ANOTHER;
             if facts.is_first {
@@ -451,13 +437,8 @@ async fn greet(stream: Stream, shared: &Shared) -> std::result::Result<Greeted, 
         .await
         .unwrap_or_else(|_| Err(format!("no answer within {limit:?}")));
     match greeted {
-        Ok(facts) => Ok(Greeted {
-            lines,
-            to,
-            said,
-            facts,
-        }),
-        Err(why) => Err(better(why, &said)),
+        Ok(facts) => Ok((connection, facts)),
+        Err(why) => Err(better(why, &connection.said)),
     }
 }
 
@@ -470,22 +451,16 @@ fn add_to_gap(shared: &Shared, what: &str) {
 
 /// Asks while nobody else does.
 async fn first_answer(
-    lines: &mut Lines,
-    to: &mut (dyn AsyncWrite + Send + Unpin),
+    connection: &mut Connection,
     ask: &Ask,
     shared: &Shared,
     limit: Duration,
 ) -> std::result::Result<AgentAnswer, String> {
     let line = request_line(0, ask).ok_or("the request is none")?;
-    let sent = async {
-        to.write_all(&line).await?;
-        to.flush().await
-    };
     // What has ended has said why, and that is read.
-    let sent = sent.await;
-    let reply = lines.next(&shared.heard, limit).await;
-    sent.map_err(|error| error.to_string())
-        .or_else(|error| if reply.is_ok() { Ok(()) } else { Err(error) })?;
+    let sent = send(&mut connection.to, &line).await;
+    let reply = connection.lines.next(shared, limit).await;
+    let reply = reply.map_err(|why| sent.err().map_or(why, |error| error.to_string()));
     reply?.answer.map_err(|refusal| match refusal {
         Refusal::Gone(process) => format!("process {} is gone", process.pid),
         Refusal::Unsupported(text) | Refusal::Failed(text) => text,
@@ -502,8 +477,7 @@ fn better(why: String, said: &Said) -> String {
 }
 
 /// Converses over one connection after the other.
-async fn keep(node: NodeId, host: Arc<dyn Host>, first: Greeted, shared: Arc<Shared>) {
-    let mut greeted = first;
+async fn keep(node: NodeId, host: Arc<dyn Host>, mut greeted: Connection, shared: Arc<Shared>) {
     loop {
         let why = converse(greeted, &shared).await;
         shared.out.send_replace(None);
@@ -524,7 +498,7 @@ async fn keep(node: NodeId, host: Arc<dyn Host>, first: Greeted, shared: Arc<Sha
                 greet(stream, &shared).await
             };
             match connected.await {
-                Ok(greeted) => break greeted,
+                Ok((greeted, _)) => break greeted,
                 Err(why) => {
                     tracing::debug!(%node, why, "no connection to the agent yet");
                     if let Some(gap) = lock(&shared.gaps).last_mut() {
@@ -540,6 +514,11 @@ async fn keep(node: NodeId, host: Arc<dyn Host>, first: Greeted, shared: Arc<Sha
     }
 }
 
+async fn send(to: &mut (impl AsyncWrite + Unpin), line: &[u8]) -> std::io::Result<()> {
+    to.write_all(line).await?;
+    to.flush().await
+}
+
 fn request_line(id: u64, ask: &Ask) -> Option<Vec<u8>> {
     let request = Request {
         id,
@@ -551,25 +530,14 @@ fn request_line(id: u64, ask: &Ask) -> Option<Vec<u8>> {
 }
 
 /// Passes requests and replies on until the connection ends; says why it did.
-async fn converse(greeted: Greeted, shared: &Shared) -> String {
-    let Greeted {
-        mut lines,
-        mut to,
-        said,
-        ..
-    } = greeted;
+async fn converse(mut connection: Connection, shared: &Shared) -> String {
     let (sender, mut requests) = mpsc::unbounded_channel::<Vec<u8>>();
     let heartbeat = sender.clone();
     let beat = Mutex::new(None);
     shared.out.send_replace(Some(sender));
     let writing = async {
         while let Some(line) = requests.recv().await {
-            if let Err(error) = async {
-                to.write_all(&line).await?;
-                to.flush().await
-            }
-            .await
-            {
+            if let Err(error) = send(&mut connection.to, &line).await {
                 return error.to_string();
             }
         }
@@ -586,7 +554,7 @@ async fn converse(greeted: Greeted, shared: &Shared) -> String {
     };
     let reading = async {
         loop {
-            let reply = match lines.next(&shared.heard, SILENCE_MOST).await {
+            let reply = match connection.lines.next(shared, SILENCE_MOST).await {
                 Ok(reply) => reply,
                 Err(why) => return why,
             };
@@ -606,7 +574,7 @@ async fn converse(greeted: Greeted, shared: &Shared) -> String {
         why = reading => why,
         () = beating => unreachable!("it beats for ever"),
     };
-    better(why, &said)
+    better(why, &connection.said)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use super::protocol::Clocks;
 use std::fmt;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// In so many seconds two monotonic clocks of ordinary machines part by less than one.
 const DRIFT: u32 = 5_000;
@@ -27,10 +27,9 @@ pub(super) struct Asked {
 
 impl Asked {
     pub fn now() -> Self {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
         Self {
             at: Instant::now(),
-            unix_ns: since.map_or(0, |since| since.as_nanos() as u64),
+            unix_ns: super::unix_ns(),
         }
     }
 }

@@ -5,6 +5,7 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
+use wildmatch::WildMatch;
 
 /// How to reach one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,22 +231,8 @@ pub(crate) fn is_among<'p>(
     name: &str,
     mut patterns: impl Iterator<Item = &'p str> + Clone,
 ) -> bool {
-    let fits = |pattern: &str| {
-        // Which beginnings of the name fit the pattern so far, by their lengths.
-        let mut fit: Vec<usize> = vec![0];
-        for sign in pattern.bytes() {
-            let is_next = |at: &usize| {
-                name.as_bytes()
-                    .get(*at)
-                    .is_some_and(|byte| sign == b'?' || sign.eq_ignore_ascii_case(byte))
-            };
-            fit = match (sign, fit.first()) {
-                (b'*', Some(shortest)) => (*shortest..=name.len()).collect(),
-                _ => fit.into_iter().filter(is_next).map(|at| at + 1).collect(),
-            };
-        }
-        fit.contains(&name.len())
-    };
+    let name = name.to_ascii_lowercase();
+    let fits = |pattern: &str| WildMatch::new(&pattern.to_ascii_lowercase()).matches(&name);
     !patterns
         .clone()
         .filter_map(|pattern| pattern.strip_prefix('!'))

@@ -54,9 +54,7 @@ pub struct Remote {
     name: &'static str,
     nodes: Vec<Arc<dyn Node>>,
     channels: Vec<Arc<Channel>>,
-    addresses: Vec<(NodeId, IpAddr)>,
     network: Arc<RemoteNetwork>,
-    facts: Vec<(NodeId, Facts)>,
     no_disks: Option<String>,
     client_folder: OnceLock<PathBuf>,
 }
@@ -67,28 +65,18 @@ impl Remote {
         let opening = members.iter().map(|member| async move {
             let channel = Channel::open(member.node.clone(), member.host.clone()).await?;
             let channel = Arc::new(channel);
-            let facts = channel.facts().clone();
-            if let Some(why) = &facts.no_rules {
+            if let Some(why) = channel.facts().no_rules.clone() {
                 leave(&[channel]).await;
                 let node = &member.node;
                 return Err(Error::Unsupported(format!(
                     "{node}: links can't be cut: {why}"
                 )));
             }
-            Ok((channel, facts))
+            Ok(channel)
         });
-        let (mut channels, mut facts, mut failed) = (Vec::new(), Vec::new(), Vec::new());
-        for opened in join_all(opening).await {
-            match opened {
-                Ok((channel, found)) => {
-                    channels.push(channel);
-                    facts.push(found);
-                }
-                Err(error) => failed.push(error.to_string()),
-            }
-        }
+        let (channels, failed) = sort_out(join_all(opening).await);
         let joined = match failed.is_empty() {
-            true => RemoteNetwork::join(&members, &channels, &facts).await,
+            true => RemoteNetwork::join(&members, &channels).await,
             false => Err(Error::Unsupported(failed.join("\n"))),
         };
         let network = match joined {
@@ -99,32 +87,18 @@ impl Remote {
                 return Err(error);
             }
         };
-        let nodes = members.iter().zip(&channels).map(|(member, channel)| {
-            let node = RemoteNode::new(member, channel.clone(), network.addresses());
+        let nodes = members.into_iter().zip(&channels).map(|(member, channel)| {
+            let node = RemoteNode::new(member, channel.clone(), network.clone());
             Arc::new(node) as Arc<dyn Node>
         });
-        let asked = join_all(
-            channels
-                .iter()
-                .map(|channel| channel.ask(Ask::HasDisks, RULES)),
-        )
-        .await;
-        let refusals = asked
-            .into_iter()
-            .filter_map(|answer| Some(answer.err()?.to_string()));
-        let no_disks = refusals.reduce(|all, one| format!("{all}; {one}"));
+        let asking = channels
+            .iter()
+            .map(|channel| channel.ask(Ask::HasDisks, RULES));
+        let (_, refusals) = sort_out(join_all(asking).await);
+        let no_disks = (!refusals.is_empty()).then(|| refusals.join("; "));
         Ok(Arc::new(Self {
             name,
             nodes: nodes.collect(),
-            addresses: members
-                .iter()
-                .map(|member| (member.node.clone(), member.address))
-                .collect(),
-            facts: members
-                .iter()
-                .map(|member| member.node.clone())
-                .zip(facts)
-                .collect(),
             channels,
             network,
             no_disks,
@@ -135,6 +109,10 @@ impl Remote {
     /// Names the [`Environment::client_folder`], once.
     pub fn keep_clients_in(&self, folder: PathBuf) {
         self.client_folder.get_or_init(|| folder);
+    }
+
+    fn facts(&self) -> impl Iterator<Item = (&NodeId, &Facts)> {
+        self.channels.iter().map(|to| (to.node(), to.facts()))
     }
 
     /// How the nodes' clocks go.
@@ -148,11 +126,15 @@ impl Remote {
 
 /// Tells all agents to undo everything and leave; why those that don't.
 async fn leave(channels: &[Arc<Channel>]) -> Vec<String> {
-    let leaving = channels.iter().map(|channel| async move {
-        let left = channel.close(Ask::Leave, LEAVE).await;
-        left.err().map(|error| error.to_string())
-    });
-    join_all(leaving).await.into_iter().flatten().collect()
+    let leaving = channels.iter().map(|to| to.close(Ask::Leave, LEAVE));
+    sort_out(join_all(leaving).await).1
+}
+
+/// What some machines gave, and the errors of the others.
+pub(crate) fn sort_out<T>(results: Vec<Result<T>>) -> (Vec<T>, Vec<String>) {
+    let errors = results.iter().filter_map(|result| result.as_ref().err());
+    let errors = errors.map(Error::to_string).collect();
+    (results.into_iter().flatten().collect(), errors)
 }
 
 fn unix_ns() -> u64 {
@@ -175,10 +157,7 @@ impl Environment for Remote {
     }
 
     fn client_addr(&self, node: &NodeId, port: u16) -> SocketAddr {
-        let known = self.addresses.iter().find(|(name, _)| name == node);
-        // An unknown node is one that refuses.
-        let address = known.map_or(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), |(_, at)| *at);
-        SocketAddr::new(address, if known.is_some() { port } else { 0 })
+        self.network.route(node, port)
     }
 
     fn client_folder(&self) -> Option<&Path> {
@@ -186,17 +165,14 @@ impl Environment for Remote {
     }
 
     async fn machines(&self) -> Vec<(String, String)> {
-        let machines = self.facts.iter().map(|(node, facts)| {
-            let Facts {
-                hostname,
-                processor,
-                kernel,
-                ..
-            } = facts;
+        let machines = self.facts().map(|(node, facts)| {
             let text = format!(
-                "{hostname}: {} cores ({processor}), {} MiB of memory, {kernel}",
+                "{}: {} cores ({}), {} MiB of memory, {}",
+                facts.hostname,
                 facts.cores,
-                facts.memory_bytes >> 20
+                facts.processor,
+                facts.memory_bytes >> 20,
+                facts.kernel
             );
             (node.to_string(), text)
         });
@@ -212,7 +188,7 @@ impl Environment for Remote {
     }
 
     fn boots(&self) -> Vec<String> {
-        let boots = self.facts.iter().map(|(_, facts)| &facts.boot);
+        let boots = self.facts().map(|(_, facts)| &facts.boot);
         boots
             .map(|boot| process::stat::machine(boot).to_owned())
             .collect()
@@ -228,7 +204,7 @@ impl Environment for Remote {
 
     fn no_clocks(&self) -> Option<String> {
         let here = process::boot();
-        self.facts.iter().find_map(|(node, facts)| {
+        self.facts().find_map(|(node, facts)| {
             let why = match facts.boot == here {
                 true => Some("it is that of the controller's machine".to_owned()),
                 false => facts.no_clock.clone(),

@@ -5,7 +5,7 @@
 
 use super::channel::{Channel, ask_for};
 use super::probes::Probes;
-use super::protocol::{AgentAnswer, Ask, Facts, Links, Peers};
+use super::protocol::{AgentAnswer, Ask, Links, Peers};
 use super::{Member, RULES};
 use crate::{Error, Link, LinkCounters, LinkQuality, Network, NodeId, Result};
 use async_trait::async_trait;
@@ -22,7 +22,6 @@ const TRIES: u32 = 3;
 
 pub(super) struct RemoteNetwork {
     ends: BTreeMap<NodeId, End>,
-    addresses: Arc<BTreeMap<NodeId, IpAddr>>,
     /// The controller's own.
     probes: Probes,
     token: AtomicU64,
@@ -33,16 +32,11 @@ struct End {
     channel: Arc<Channel>,
     /// Where tokens for it go.
     sink: SocketAddr,
-    no_shapes: Option<String>,
 }
 
 impl RemoteNetwork {
     /// Tells all agents of each other, and tries every link.
-    pub async fn join(
-        members: &[Member],
-        channels: &[Arc<Channel>],
-        facts: &[Facts],
-    ) -> Result<Arc<Self>> {
+    pub async fn join(members: &[Member], channels: &[Arc<Channel>]) -> Result<Arc<Self>> {
         let addresses: BTreeMap<NodeId, IpAddr> = members
             .iter()
             .map(|member| (member.node.clone(), member.address))
@@ -61,24 +55,13 @@ impl RemoteNetwork {
                 let join = Ask::Join(links.clone());
                 let port = ask_for!(AgentAnswer::Port, channel, join, RULES)?;
                 channel.tell_first(Ask::Join(Links { port, ..links }));
-                Ok::<_, Error>(SocketAddr::new(member.address, port))
+                let (channel, sink) = (channel.clone(), SocketAddr::new(member.address, port));
+                Ok::<_, Error>((member.node.clone(), End { channel, sink }))
             }
         });
-        let sinks = try_join_all(joining).await?;
-        let ends = channels.iter().zip(facts).zip(sinks);
         let network = Self {
-            ends: ends
-                .map(|((channel, facts), sink)| {
-                    let end = End {
-                        channel: channel.clone(),
-                        sink,
-                        no_shapes: facts.no_shapes.clone(),
-                    };
-                    (channel.node().clone(), end)
-                })
-                .collect(),
+            ends: try_join_all(joining).await?.into_iter().collect(),
             probes: Probes::open(NodeId::controller(), &addresses, 0).await?,
-            addresses: Arc::new(addresses),
             // Those of an earlier controller must not count as ours.
             token: AtomicU64::new(super::unix_ns()),
         };
@@ -86,44 +69,38 @@ impl RemoteNetwork {
         Ok(Arc::new(network))
     }
 
-    pub fn addresses(&self) -> Arc<BTreeMap<NodeId, IpAddr>> {
-        self.addresses.clone()
+    /// Where all reach a port of a node. An unknown one refuses.
+    pub fn route(&self, node: &NodeId, port: u16) -> SocketAddr {
+        match self.ends.get(node) {
+            Some(end) => SocketAddr::new(end.sink.ip(), port),
+            None => SocketAddr::new(std::net::Ipv4Addr::LOCALHOST.into(), 0),
+        }
     }
 
     /// Every link carries something before anything is tested. The controller's tokens go first: they show the nodes
     /// where it listens.
     async fn try_all(&self) -> Result<()> {
-        let controller = NodeId::controller();
-        let to_all = self
-            .ends
-            .keys()
-            .map(|node| (controller.clone(), node.clone()));
-        self.try_links(to_all.collect()).await?;
-        let mut others = Vec::new();
-        for from in self.ends.keys() {
-            let peers = self.ends.keys().filter(|to| *to != from);
-            others.extend(peers.map(|to| (from.clone(), to.clone())));
-            others.push((from.clone(), controller.clone()));
-        }
-        self.try_links(others).await
+        let controller = &NodeId::controller();
+        try_join_all(self.ends.keys().map(|to| self.try_link(controller, to))).await?;
+        let others = self.ends.keys().flat_map(|from| {
+            let peers = self.ends.keys().filter(move |to| *to != from);
+            peers.chain([controller]).map(|to| self.try_link(from, to))
+        });
+        try_join_all(Vec::from_iter(others)).await.map(drop)
     }
 
-    async fn try_links(&self, links: Vec<(NodeId, NodeId)>) -> Result<()> {
-        let tries = links.iter().map(|(from, to)| async move {
-            // One that is lost, as may be the first, tells nothing.
-            let mut arrived = false;
-            for _ in 0..TRIES {
-                arrived = arrived || self.probe(from, to, REACH).await?;
+    async fn try_link(&self, from: &NodeId, to: &NodeId) -> Result<()> {
+        // One that is lost, as may be the first, tells nothing.
+        for _ in 0..TRIES {
+            if self.probe(from, to, REACH).await? {
+                return Ok(());
             }
-            match arrived {
-                true => Ok(()),
-                false => Err(Error::Unsupported(format!(
-                    "{to} can't be reached from {from} by UDP{}: let the machines of the test reach each other on all ports",
-                    self.ends.get(to).map_or(String::new(), |end| format!(" at {}", end.sink))
-                ))),
-            }
-        });
-        try_join_all(tries).await.map(drop)
+        }
+        let at = self.ends.get(to).map(|end| format!(" at {}", end.sink));
+        Err(Error::Unsupported(format!(
+            "{to} can't be reached from {from} by UDP{}: let the machines of the test reach each other on all ports",
+            at.unwrap_or_default()
+        )))
     }
 
     fn end(&self, node: &NodeId) -> Result<&End> {
@@ -205,14 +182,14 @@ impl Network for RemoteNetwork {
 
     fn no_shapes(&self) -> Option<String> {
         self.ends.iter().find_map(|(node, end)| {
-            let why = end.no_shapes.as_ref()?;
+            let why = end.channel.facts().no_shapes.as_ref()?;
             Some(format!("links of {node} can't be slowed: {why}"))
         })
     }
 
     async fn shape(&self, from: &NodeId, to: &NodeId, quality: LinkQuality) -> Result<()> {
         let end = self.end(from)?;
-        if let Some(why) = &end.no_shapes {
+        if let Some(why) = &end.channel.facts().no_shapes {
             return Err(Error::Unsupported(format!("{from}: {why}")));
         }
         let peer = to.clone();

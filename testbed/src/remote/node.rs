@@ -3,15 +3,14 @@
 use super::channel::{AgentId, Channel, ask_for};
 use super::disk::RemoteDisk;
 use super::protocol::{AgentAnswer, Ask, READ_MOST, Start};
-use super::{ANSWER, ClockOffset, Host, Member};
+use super::{ANSWER, ClockOffset, Member, RemoteNetwork};
 use crate::disk::Disk;
 use crate::process::{self, lock};
 use crate::tree::Tree;
 use crate::{Error, Node, NodeId, Process, ProcessState, Program, Result, Signal};
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -27,12 +26,9 @@ const GO_DOWN: Duration = Duration::from_secs(30);
 const LOOK: Duration = Duration::from_millis(10);
 
 pub(super) struct RemoteNode {
-    id: NodeId,
-    address: IpAddr,
-    dir: PathBuf,
-    peers: Arc<BTreeMap<NodeId, IpAddr>>,
+    member: Member,
+    network: Arc<RemoteNetwork>,
     channel: Arc<Channel>,
-    host: Arc<dyn Host>,
     disk: OnceLock<Arc<RemoteDisk>>,
     /// How many programs were started.
     started: AtomicU64,
@@ -41,18 +37,11 @@ pub(super) struct RemoteNode {
 }
 
 impl RemoteNode {
-    pub fn new(
-        member: &Member,
-        channel: Arc<Channel>,
-        peers: Arc<BTreeMap<NodeId, IpAddr>>,
-    ) -> Self {
+    pub fn new(member: Member, channel: Arc<Channel>, network: Arc<RemoteNetwork>) -> Self {
         Self {
-            id: member.node.clone(),
-            address: member.address,
-            dir: member.dir.clone(),
-            peers,
+            member,
+            network,
             channel,
-            host: member.host.clone(),
             disk: OnceLock::new(),
             started: AtomicU64::new(0),
             starters: Mutex::default(),
@@ -71,35 +60,31 @@ impl RemoteNode {
 #[async_trait]
 impl Node for RemoteNode {
     fn id(&self) -> &NodeId {
-        &self.id
+        &self.member.node
     }
 
     fn addr(&self) -> IpAddr {
-        self.address
+        self.member.address
     }
 
     fn dir(&self) -> &Path {
-        &self.dir
+        &self.member.dir
     }
 
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr {
-        match self.peers.get(peer) {
-            Some(address) => SocketAddr::new(*address, port),
-            // One that refuses.
-            None => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0),
-        }
+        self.network.route(peer, port)
     }
 
     async fn install(&self, program: &Path) -> Result<PathBuf> {
-        self.host.deliver(program).await
+        self.member.host.deliver(program).await
     }
 
     async fn install_tree(&self, name: &str, sha256: &str, tree: Arc<Tree>) -> Result<PathBuf> {
-        self.host.deliver_tree(name, sha256, tree).await
+        self.member.host.deliver_tree(name, sha256, tree).await
     }
 
     fn runner(&self) -> PathBuf {
-        self.host.agent().unwrap_or_default()
+        self.member.host.agent().unwrap_or_default()
     }
 
     async fn mount_disk(&self, folder: &Path) -> Result<()> {
@@ -117,11 +102,11 @@ impl Node for RemoteNode {
         }
         let start = Start {
             key: self.started.fetch_add(1, Ordering::Relaxed),
-            node: self.id.clone(),
+            node: self.member.node.clone(),
             path: program.path.clone(),
             args: program.args.clone(),
             env: program.env.clone(),
-            dir: self.dir.clone(),
+            dir: self.member.dir.clone(),
             log: program.log.clone(),
         };
         let process = ask_for!(
@@ -193,7 +178,7 @@ impl Node for RemoteNode {
         if boot == process::boot() {
             return Err(Error::Unsupported(format!(
                 "{}: it is the controller's own machine, which is not started anew",
-                self.id
+                self.member.node
             )));
         }
         self.channel.resetting(true);
@@ -209,7 +194,7 @@ impl Node for RemoteNode {
                 self.channel.resetting(false);
                 return Err(Error::Failed(format!(
                     "{}: it was told to start anew and answers still after {GO_DOWN:?}; its agent's log says why",
-                    self.id
+                    self.member.node
                 )));
             }
             tokio::time::sleep(LOOK).await;
@@ -238,7 +223,7 @@ impl Node for RemoteNode {
             let text = ask_for!(AgentAnswer::Bytes, self.channel, ask, REMOVE)?;
             let piece = BASE64_STANDARD
                 .decode(text)
-                .map_err(|error| Error::Failed(format!("{}: {error}", self.id)))?;
+                .map_err(|error| Error::Failed(format!("{}: {error}", self.member.node)))?;
             let ended = piece.is_empty() || offset.is_none();
             bytes.extend(piece);
             if ended || bytes.len() as u64 >= most {
@@ -251,7 +236,7 @@ impl Node for RemoteNode {
         if bytes.len() as u64 > READ_MOST {
             return Err(Error::Failed(format!(
                 "{}: {}: files of more than {READ_MOST} bytes are brought as programs are",
-                self.id,
+                self.member.node,
                 path.display()
             )));
         }

@@ -21,6 +21,7 @@ use async_trait::async_trait;
 use builds::Needs;
 use futures::future::{join_all, try_join_all};
 use parcel::Parcels;
+use session::Shell;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
@@ -50,6 +51,7 @@ pub struct SshRun {
 }
 
 /// One machine.
+#[derive(Clone)]
 struct SshHost {
     login: Login,
     plan: SshRun,
@@ -83,53 +85,37 @@ pub async fn open_for(
         let (login, plan, required) = (login.clone(), plan.clone(), required.clone());
         blocking(move || preflight::look(&login, &plan, &required))
     });
-    let (mut seen, mut problems) = (Vec::new(), Vec::new());
-    for looked in join_all(looked).await {
-        match looked {
-            Ok(one) => seen.push(one),
-            Err(error) => problems.push(error.to_string()),
-        }
-    }
+    let (seen, problems) = crate::remote::sort_out(join_all(looked).await);
     if !problems.is_empty() {
         return Err(Error::Unsupported(problems.join("\n")));
     }
     // The controller may run on one of them, whose connections to the others are its own as well.
     let spared: BTreeSet<u16> = seen.iter().map(|seen| seen.ssh_port).collect();
     let parcels = Parcels::default();
-    let members = logins.into_iter().zip(seen).map(|(login, seen)| {
-        let (plan, spared) = (plan.clone(), spared.iter().copied().collect());
-        let parcels = parcels.clone();
-        async move {
-            let address = address(&login).await?;
-            Ok::<_, Error>(Member {
-                node: login.node.clone(),
-                address,
-                spared,
-                dir: login
-                    .dir
-                    .join("runs")
-                    .join(&plan.run)
-                    .join(login.node.as_str()),
-                host: Arc::new(SshHost {
-                    login,
-                    plan,
-                    parcels,
-                    agent: Arc::default(),
-                    processor: seen.processor,
-                }),
-            })
-        }
-    });
-    Remote::new(plan.name, try_join_all(members).await?).await
+    let addresses = try_join_all(logins.iter().map(address)).await?;
+    let mut members = Vec::new();
+    for ((login, seen), address) in logins.into_iter().zip(seen).zip(addresses) {
+        let host = SshHost {
+            login,
+            plan: plan.clone(),
+            parcels: parcels.clone(),
+            agent: Arc::default(),
+            processor: seen.processor,
+        };
+        members.push(Member {
+            node: host.login.node.clone(),
+            address,
+            spared: spared.iter().copied().collect(),
+            dir: host.run_folder().join(host.login.node.as_str()),
+            host: Arc::new(host),
+        });
+    }
+    Remote::new(plan.name, members).await
 }
 
 /// What was undone on a machine, as its agent says it in JSON; `None`: nothing of shakedown is there.
 pub async fn heal(login: Login) -> Result<Option<String>> {
-    blocking(move || {
-        let session = session::open(&login)?;
-        deliver::heal(&session, &login)
-    })
-    .await
+    blocking(move || Shell::open(&login)?.heal()).await
 }
 
 /// Where the others reach it.
@@ -156,36 +142,22 @@ async fn address(login: &Login) -> Result<IpAddr> {
 #[async_trait]
 impl Host for SshHost {
     async fn connect(&self) -> Result<Stream> {
-        let (login, plan) = (self.login.clone(), self.plan.clone());
-        let (brought, processor) = (self.agent.clone(), self.processor.clone());
-        let parcels = self.parcels.clone();
         let (ours, theirs) = UnixStream::pair().map_err(Error::io("a pair of sockets"))?;
-        let node = login.node.clone();
-        let (session, socket, channel) = blocking(move || {
-            let (session, socket) = session::open_with_socket(&login)?;
-            let before = lock(&brought).clone();
+        let attached = self.logged_in(|host, shell| {
+            let before = lock(&host.agent).clone();
             let agent = match before {
-                Some(agent) if deliver::is_there(&session, &login, &agent.there)? => agent,
-                _ => bring_agent(&session, &login, &plan, &parcels, &processor)?,
+                Some(agent) if shell.has(&agent.there)? => agent,
+                _ => host.bring_agent(&shell)?,
             };
-            let command = deliver::attach(&login, &agent.there, &plan.run);
-            *lock(&brought) = Some(agent);
-            let started = || {
-                let mut channel = session.channel_session()?;
-                channel.exec(&command)?;
-                Ok::<_, ssh2::Error>(channel)
-            };
-            let channel = started().map_err(|error| {
-                Error::Failed(format!("{}: the agent: {error}", session::place(&login)))
-            })?;
-            Ok((session, socket, channel))
-        })
-        .await?;
+            *lock(&host.agent) = Some(agent.clone());
+            Ok((shell.attach(&agent.there, &host.plan.run)?, shell))
+        });
+        let (channel, shell) = attached.await?;
         let said = Said::default();
         let heard = said.clone();
         std::thread::Builder::new()
-            .name(format!("ssh-{node}"))
-            .spawn(move || pump::run(&session, &socket, channel, theirs, &heard))
+            .name(format!("ssh-{}", self.login.node))
+            .spawn(move || pump::run(&shell, channel, theirs, &heard))
             .map_err(Error::io("start the thread of a connection"))?;
         let (from, to) = ours
             .set_nonblocking(true)
@@ -204,102 +176,90 @@ impl Host for SshHost {
     }
 
     async fn deliver_tree(&self, name: &str, sha256: &str, tree: Arc<Tree>) -> Result<PathBuf> {
-        let (login, plan, name) = (self.login.clone(), self.plan.clone(), name.to_owned());
-        let folder = match login.keep_program {
-            true => deliver::bin(&login),
-            false => login.dir.join("runs").join(&plan.run),
+        let folder = match self.login.keep_program {
+            true => deliver::bin(&self.login),
+            false => self.run_folder(),
         };
-        let there = folder.join(format!("{sha256:.16}-{name}"));
-        let agent = self.agent().unwrap_or_default();
-        blocking(move || {
-            let (session, began) = (session::open(&login)?, Instant::now());
-            let delivered = deliver::deliver_tree(&session, &login, &agent, there, &tree)?;
-            Ok(tell(&login, &plan, &name, delivered, began))
+        let (there, name) = (folder.join(format!("{sha256:.16}-{name}")), name.to_owned());
+        self.logged_in(move |host, shell| {
+            let began = Instant::now();
+            if !shell.has(&there)? {
+                shell.deliver_tree(&host.agent().unwrap_or_default(), &tree, &there)?;
+                host.tell_brought(&name, tree.bytes(), began);
+            }
+            Ok(there)
         })
         .await
     }
 
     async fn deliver(&self, program: &Path) -> Result<PathBuf> {
-        let (login, plan, program) = (self.login.clone(), self.plan.clone(), program.to_owned());
-        let (agent, parcels) = (lock(&self.agent).clone(), self.parcels.clone());
+        let agent = lock(&self.agent).clone();
         let needs = agent.map_or_else(|| Needs::of(&self.processor), |agent| agent.needs);
-        blocking(move || {
-            let session = session::open(&login)?;
-            let build = build(&login, &needs, &program)?;
-            bring(&session, &login, &plan, &parcels, &build)
-        })
-        .await
+        let build = build(&self.login, &needs, program);
+        self.logged_in(|host, shell| host.bring(&shell, &build?))
+            .await
     }
 }
 
-/// Brings the agent there, in a build that runs there. Blocks.
-fn bring_agent(
-    session: &ssh2::Session,
-    login: &Login,
-    plan: &SshRun,
-    parcels: &Parcels,
-    processor: &str,
-) -> Result<Agent> {
-    let (program, mut needs) = (&plan.agent, Needs::of(processor));
-    let there = bring(
-        session,
-        login,
-        plan,
-        parcels,
-        &build(login, &needs, program)?,
-    )?;
-    let Some(why) = deliver::does_not_run(session, login, &there)? else {
-        return Ok(Agent { there, needs });
-    };
-    needs.is_static = true;
-    let build = build(login, &needs, program).map_err(|error| {
-        Error::Unsupported(format!(
-            "{error}; the build of this machine does not start there: {why}"
-        ))
-    })?;
-    let there = bring(session, login, plan, parcels, &build)?;
-    match deliver::does_not_run(session, login, &there)? {
-        None => Ok(Agent { there, needs }),
-        Some(why) => Err(Error::Unsupported(format!(
-            "{}: {} does not start there: {why}",
-            session::place(login),
-            build.display()
-        ))),
+impl SshHost {
+    fn run_folder(&self) -> PathBuf {
+        self.login.dir.join("runs").join(&self.plan.run)
     }
-}
 
-/// Brings a program there unless it is there, and tells if it was not; where it is. Blocks.
-fn bring(
-    session: &ssh2::Session,
-    login: &Login,
-    plan: &SshRun,
-    parcels: &Parcels,
-    program: &Path,
-) -> Result<PathBuf> {
-    let parcel = parcels.of(program)?;
-    let began = Instant::now();
-    let delivered = deliver::deliver(session, login, program, &parcel)?;
-    let name = program.file_name().unwrap_or_default().to_string_lossy();
-    Ok(tell(login, plan, &name, delivered, began))
-}
+    /// Does this in a session of its own.
+    async fn logged_in<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self, Shell) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let host = self.clone();
+        blocking(move || work(&host, Shell::open(&host.login)?)).await
+    }
 
-/// Tells what was brought, if anything was; where it is.
-fn tell(
-    login: &Login,
-    plan: &SshRun,
-    name: &str,
-    delivered: deliver::Delivered,
-    began: Instant,
-) -> PathBuf {
-    if let Some(bytes) = delivered.brought {
-        (plan.told)(&format!(
+    /// Brings the agent there, in a build that runs there. Blocks.
+    fn bring_agent(&self, shell: &Shell) -> Result<Agent> {
+        let (login, program) = (&self.login, &self.plan.agent);
+        let mut needs = Needs::of(&self.processor);
+        let there = self.bring(shell, &build(login, &needs, program)?)?;
+        let Some(why) = shell.does_not_run(&there)? else {
+            return Ok(Agent { there, needs });
+        };
+        needs.is_static = true;
+        let build = build(login, &needs, program).map_err(|error| {
+            Error::Unsupported(format!(
+                "{error}; the build of this machine does not start there: {why}"
+            ))
+        })?;
+        let there = self.bring(shell, &build)?;
+        match shell.does_not_run(&there)? {
+            None => Ok(Agent { there, needs }),
+            Some(why) => Err(Error::Unsupported(format!(
+                "{}: {} does not start there: {why}",
+                session::place(login),
+                build.display()
+            ))),
+        }
+    }
+
+    /// Brings a program there unless it is there, and tells if it was not; where it is. Blocks.
+    fn bring(&self, shell: &Shell, program: &Path) -> Result<PathBuf> {
+        let parcel = self.parcels.of(program)?;
+        let began = Instant::now();
+        let name = program.file_name().unwrap_or_default().to_string_lossy();
+        let there = deliver::bin(&self.login).join(format!("{:.16}-{name}", parcel.sha256));
+        if shell.deliver(&name, &parcel, &there)? {
+            self.tell_brought(&name, parcel.packed.len() as u64, began);
+        }
+        Ok(there)
+    }
+
+    fn tell_brought(&self, name: &str, bytes: u64, began: Instant) {
+        (self.plan.told)(&format!(
             "{}: {name} brought, {:.1} MiB in {:.1} s",
-            session::place(login),
+            session::place(&self.login),
             bytes as f64 / f64::from(1 << 20),
             began.elapsed().as_secs_f64()
         ));
     }
-    delivered.there
 }
 
 fn build(login: &Login, needs: &Needs, program: &Path) -> Result<PathBuf> {

@@ -1,13 +1,12 @@
 //! What a machine must have, looked at before anything is changed on it.
 
 use super::builds::Needs;
-use super::deliver::as_root;
-use super::session::{self, place, run};
+use super::session::{Shell, place};
 use super::{SshRun, build};
 use crate::remote::inventory::Login;
 use crate::remote::requirements::{Requirements, pattern, set_path};
 use crate::{Error, Result};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 use text::shell;
 
 /// Programs, logs and the data of a short run.
@@ -25,8 +24,8 @@ pub(super) struct Seen {
 
 /// Looks at a machine; an error names it and says what to do. Blocks.
 pub(super) fn look(login: &Login, plan: &SshRun, required: &Requirements) -> Result<Seen> {
-    let session = session::open(login)?;
-    let said = run(&session, login, "uname -sm; echo $SSH_CONNECTION", &[])?;
+    let shell = Shell::open(login)?;
+    let said = shell.run("uname -sm; echo $SSH_CONNECTION")?;
     let mut lines = said.output.lines();
     let processor = processor(login, lines.next().unwrap_or_default().trim())?;
     if let Some(other) = required
@@ -53,7 +52,7 @@ pub(super) fn look(login: &Login, plan: &SshRun, required: &Requirements) -> Res
         processor,
     };
     if login.sudo {
-        let said = run(&session, login, "sudo -n true", &[])?;
+        let said = shell.run("sudo -n true")?;
         if said.status != 0 {
             return Err(lacks(
                 login,
@@ -69,22 +68,10 @@ pub(super) fn look(login: &Login, plan: &SshRun, required: &Requirements) -> Res
             ));
         }
     }
-    let said = run(
-        &session,
-        login,
-        &as_root(
-            login,
-            &format!("sh -c {}", shell::quoted(&questions(login, required))),
-        ),
-        &[],
-    )?;
+    let said = shell.run(&shell.script(&questions(login, required)))?;
     let answers = Answers::parse(&said.output).ok_or_else(|| {
-        Error::Failed(format!(
-            "{}: it does not say what it has: {} {}",
-            place(login),
-            said.output.trim(),
-            said.errors.trim()
-        ))
+        let said = format!("{} {}", said.output.trim(), said.errors.trim());
+        shell.failed("it does not say what it has", said)
     })?;
     judge(login, &answers, required, now_s())?;
     Ok(seen)
@@ -136,25 +123,13 @@ impl Answers {
                 "uid" => answers.uid = value.parse().ok()?,
                 "free_kib" => answers.free_bytes = value.parse::<u64>().ok()? << 10,
                 "clock" => answers.clock_s = value.parse().ok()?,
-                "owner" => {
-                    answers.owner = Some(value.to_owned());
-                    continue;
-                }
-                "found" => {
-                    answers.found_one = true;
-                    continue;
-                }
-                "no" => {
-                    answers.no_user_namespaces = true;
-                    continue;
-                }
-                "missing" => {
-                    answers.missing.push(value.to_owned());
-                    continue;
-                }
+                "owner" => answers.owner = Some(value.to_owned()),
+                "found" => answers.found_one = true,
+                "no" => answers.no_user_namespaces = true,
+                "missing" => answers.missing.push(value.to_owned()),
                 _ => return None,
             }
-            known += 1;
+            known += usize::from(["uid", "free_kib", "clock"].contains(&name));
         }
         (known == 3).then_some(answers)
     }
@@ -162,24 +137,24 @@ impl Answers {
 
 fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) -> Result<()> {
     let mut problems = Vec::new();
+    let mut refuse =
+        |what: &str, remedy: &str| problems.push(lacks(login, what, remedy).to_string());
     if answers.uid != 0 {
-        problems.push(lacks(
-            login,
+        refuse(
             &format!("commands run as user {} there, not as root", answers.uid),
             "sudo: true in the inventory, or user: root",
-        ));
+        );
     }
     if let Some(owner) = &answers.owner
         && !is_root_s_own(owner)
     {
-        problems.push(lacks(
-            login,
+        refuse(
             &format!(
                 "{} is not root's alone (user and mode {owner}), and what lies there is run as root",
                 login.dir.display()
             ),
             "name a folder as `dir` in the inventory that only root can change",
-        ));
+        );
     }
     if !answers.missing.is_empty() {
         let package = |program: &String| match program.as_str() {
@@ -207,28 +182,25 @@ fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) 
             remedies.push("install the store there, or let its description name an `image`".into());
         }
         let what = format!("it has no {}", answers.missing.join(", "));
-        problems.push(lacks(login, &what, &remedies.join("; ")));
+        refuse(&what, &remedies.join("; "));
     }
     if !required.one_of.is_empty() && !answers.found_one {
         let what = format!("it has no {}", required.one_of.join(" or "));
-        problems.push(lacks(
-            login,
+        refuse(
             &what,
             &format!("install the store there{}", required.one_of_remedy),
-        ));
+        );
     }
     if answers.no_user_namespaces {
         let remedy = "as root there: sysctl user.max_user_namespaces=1000";
-        problems.push(lacks(
-            login,
+        refuse(
             "it has no user namespaces, in which this store runs as an ordinary user",
             remedy,
-        ));
+        );
     }
     let needed = FREE_LEAST + required.bytes;
     if answers.free_bytes < needed {
-        problems.push(lacks(
-            login,
+        refuse(
             &format!(
                 "{} MiB are free where {} is, and {} are needed",
                 answers.free_bytes >> 20,
@@ -236,25 +208,22 @@ fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) 
                 needed >> 20
             ),
             "make room, or name another folder as `dir` in the inventory",
-        ));
+        );
     }
     let ahead = answers.clock_s - now_s;
     if ahead.abs() > CLOCK_MOST_S {
-        problems.push(lacks(
-            login,
+        refuse(
             &format!(
                 "its clock is {} s {} this one",
                 ahead.abs(),
                 if ahead > 0 { "ahead of" } else { "behind" }
             ),
             "set it: timedatectl set-ntp true, or as root: date -s @$(date +%s) with the right time",
-        ));
+        );
     }
     match problems.is_empty() {
         true => Ok(()),
-        false => Err(Error::Unsupported(
-            Vec::from_iter(problems.iter().map(Error::to_string)).join("\n"),
-        )),
+        false => Err(Error::Unsupported(problems.join("\n"))),
     }
 }
 
@@ -281,8 +250,7 @@ fn processor(login: &Login, kind: &str) -> Result<String> {
 }
 
 fn now_s() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs() as i64)
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64
 }
 
 #[cfg(test)]

@@ -3,13 +3,13 @@
 //! A session that waits for bytes can't send any, so nothing here waits inside the library: a thread waits for the
 //! socket of the session and for its own pair of sockets to the program, whichever has something first.
 
+use super::session::Shell;
 use crate::process::lock;
 use crate::remote::Said;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use ssh2::{BlockDirections, Channel, Session};
+use ssh2::{BlockDirections, Channel};
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
@@ -20,18 +20,12 @@ const ERRORS_MOST: usize = 4_000;
 
 /// Passes bytes on until either side ends. `program` is the thread's end of a pair of sockets; `said` takes what the
 /// command says on its second stream.
-pub(super) fn run(
-    session: &Session,
-    socket: &TcpStream,
-    mut channel: Channel,
-    mut program: UnixStream,
-    said: &Said,
-) {
-    session.set_blocking(false);
+pub(super) fn run(shell: &Shell, mut channel: Channel, mut program: UnixStream, said: &Said) {
+    shell.session.set_blocking(false);
     let mut errors = Vec::new();
     let ended = program
         .set_nonblocking(true)
-        .and_then(|()| pass_on(session, socket, &mut channel, &mut program, &mut errors));
+        .and_then(|()| pass_on(shell, &mut channel, &mut program, &mut errors));
     // Before the program learns that it is over.
     *lock(said) = String::from_utf8_lossy(&errors).trim().to_owned();
     if let Err(error) = ended {
@@ -57,15 +51,10 @@ impl Pending {
         if self.is_empty() {
             return Ok(false);
         }
-        match would_block(to.write(&self.bytes[self.sent..]))? {
-            // The window is full.
-            Some(0) => Ok(false),
-            Some(count) => {
-                self.sent += count;
-                Ok(true)
-            }
-            None => Ok(false),
-        }
+        // Nothing while the window is full.
+        let count = would_block(to.write(&self.bytes[self.sent..]))?.unwrap_or(0);
+        self.sent += count;
+        Ok(count > 0)
     }
 
     /// Takes in what there is, once all before it has gone; whether there was anything. An error at the end.
@@ -87,8 +76,7 @@ impl Pending {
 }
 
 fn pass_on(
-    session: &Session,
-    socket: &TcpStream,
+    shell: &Shell,
     channel: &mut Channel,
     program: &mut UnixStream,
     errors: &mut Vec<u8>,
@@ -102,21 +90,20 @@ fn pass_on(
         moved |= outwards.fill(program)?;
         moved |= outwards.send(channel)?;
         if !moved {
-            wait(session, socket, program, &inwards, &outwards)?;
+            wait(shell, program, &inwards, &outwards)?;
         }
     }
 }
 
 /// Waits until one of the two sockets can go on.
 fn wait(
-    session: &Session,
-    socket: &TcpStream,
+    shell: &Shell,
     program: &UnixStream,
     inwards: &Pending,
     outwards: &Pending,
 ) -> io::Result<()> {
     let wants_to_write = matches!(
-        session.block_directions(),
+        shell.session.block_directions(),
         BlockDirections::Outbound | BlockDirections::Both
     );
     let mut network = PollFlags::POLLIN;
@@ -125,7 +112,7 @@ fn wait(
     local.set(PollFlags::POLLIN, outwards.is_empty());
     local.set(PollFlags::POLLOUT, !inwards.is_empty());
     let mut waiting = [
-        PollFd::new(socket.as_fd(), network),
+        PollFd::new(shell.socket.as_fd(), network),
         PollFd::new(program.as_fd(), local),
     ];
     match poll(&mut waiting, PollTimeout::from(LOOK_MS)) {
@@ -143,15 +130,10 @@ fn wait(
 /// Reads the second stream, which would stop the command if nobody did; whether there was anything.
 fn drain(channel: &mut Channel, errors: &mut Vec<u8>) -> io::Result<bool> {
     let mut bytes = [0; 1024];
-    match would_block(channel.stderr().read(&mut bytes))? {
-        None | Some(0) => Ok(false),
-        Some(count) => {
-            errors.extend(&bytes[..count]);
-            let surplus = errors.len().saturating_sub(ERRORS_MOST);
-            errors.drain(..surplus);
-            Ok(true)
-        }
-    }
+    let count = would_block(channel.stderr().read(&mut bytes))?.unwrap_or(0);
+    errors.extend(&bytes[..count]);
+    errors.drain(..errors.len().saturating_sub(ERRORS_MOST));
+    Ok(count > 0)
 }
 
 fn would_block(done: io::Result<usize>) -> io::Result<Option<usize>> {

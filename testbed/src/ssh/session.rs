@@ -42,96 +42,117 @@ pub(super) struct Said {
     pub errors: String,
 }
 
-/// Connects and logs in. An error names the machine and says what to do. Blocks.
-pub(super) fn open(login: &Login) -> Result<Session> {
-    open_with_socket(login).map(|(session, _)| session)
+/// A machine that we are logged in to.
+pub(super) struct Shell {
+    pub login: Login,
+    pub session: Session,
+    /// Another handle of the session's socket, to wait for.
+    pub socket: TcpStream,
 }
 
-/// The same, with another handle of the session's socket, to wait for.
-pub(super) fn open_with_socket(login: &Login) -> Result<(Session, TcpStream)> {
-    let stream = connect(login)?;
-    let socket = stream
-        .try_clone()
-        .map_err(|error| failed(login, "start", error))?;
-    let mut session = Session::new().map_err(|error| failed(login, "start", error))?;
-    session.set_timeout(SILENCE.as_millis() as u32);
-    session.set_tcp_stream(stream);
-    let known = known_hosts(login, &session)?;
-    let kinds = kinds(&known);
-    if !kinds.is_empty() {
-        let known_first: Vec<&str> = kinds.into_iter().chain(HOST_KEY_KINDS).collect();
+impl Shell {
+    /// Connects and logs in. An error names the machine and says what to do. Blocks.
+    pub fn open(login: &Login) -> Result<Self> {
+        let stream = connect(login)?;
+        let socket = stream
+            .try_clone()
+            .map_err(|error| failed(login, "start", error))?;
+        let mut session = Session::new().map_err(|error| failed(login, "start", error))?;
+        session.set_timeout(SILENCE.as_millis() as u32);
+        session.set_tcp_stream(stream);
+        let known = known_hosts(login, &session)?;
+        let kinds = kinds(&known);
+        if !kinds.is_empty() {
+            let known_first: Vec<&str> = kinds.into_iter().chain(HOST_KEY_KINDS).collect();
+            session
+                .method_pref(MethodType::HostKey, &known_first.join(","))
+                .map_err(|error| failed(login, "the handshake", error))?;
+        }
         session
-            .method_pref(MethodType::HostKey, &known_first.join(","))
+            .handshake()
             .map_err(|error| failed(login, "the handshake", error))?;
-    }
-    session
-        .handshake()
-        .map_err(|error| failed(login, "the handshake", error))?;
-    let (key, _) = session
-        .host_key()
-        .ok_or_else(|| failed(login, "the handshake", "it showed no host key"))?;
-    check_host_key(login, key, &known)?;
-    authenticate(login, &session)?;
-    Ok((session, socket))
-}
-
-/// Runs a command with this input. Blocks, and not for ever: a machine that says nothing for long is given up.
-pub(super) fn run(session: &Session, login: &Login, command: &str, input: &[u8]) -> Result<Said> {
-    feed(session, login, command, &|to| to.write_all(input))
-}
-
-/// The same with input that is written as it is made.
-pub(super) fn feed(
-    session: &Session,
-    login: &Login,
-    command: &str,
-    input: &dyn Fn(&mut dyn Write) -> std::io::Result<()>,
-) -> Result<Said> {
-    let run = || -> std::result::Result<Said, Box<dyn std::error::Error>> {
-        let mut channel = session.channel_session()?;
-        // Nobody reads a second stream, and one that is not read stops the command.
-        channel.handle_extended_data(ExtendedData::Normal)?;
-        channel.exec(command)?;
-        // A command that ended early says why.
-        let written = input(&mut channel);
-        let written = written.and(channel.send_eof().map_err(Into::into));
-        let (mut output, mut errors) = (String::new(), String::new());
-        channel.read_to_string(&mut output)?;
-        channel.stderr().read_to_string(&mut errors)?;
-        channel.wait_close()?;
-        if let Some(signal) = channel.exit_signal()?.exit_signal {
-            return Err(format!("it was ended by SIG{signal}").into());
-        }
-        if channel.exit_status()? == 0 {
-            written?;
-        }
-        Ok(Said {
-            status: channel.exit_status()?,
-            output,
-            errors,
+        let (key, _) = session
+            .host_key()
+            .ok_or_else(|| failed(login, "the handshake", "it showed no host key"))?;
+        check_host_key(login, key, &known)?;
+        authenticate(login, &session)?;
+        Ok(Self {
+            login: login.clone(),
+            session,
+            socket,
         })
-    };
-    run().map_err(|error| {
-        let first = command.split_whitespace().next().unwrap_or_default();
-        failed(login, &format!("running {first}"), error)
-    })
-}
+    }
 
-/// Runs a command that must succeed; what it printed.
-pub(super) fn run_well(
-    session: &Session,
-    login: &Login,
-    command: &str,
-    input: &[u8],
-) -> Result<String> {
-    let said = run(session, login, command, input)?;
-    match said.status {
-        0 => Ok(said.output),
-        status => Err(Error::Failed(format!(
-            "{}: `{command}` ended with {status}: {}",
-            place(login),
-            said.errors.trim()
-        ))),
+    /// Blocks, and not for ever: a machine that says nothing for long is given up.
+    pub fn run(&self, command: &str) -> Result<Said> {
+        self.feed(command, |_| Ok(()))
+    }
+
+    /// The command as root. `-n`: it never asks for a password, which nobody could give.
+    pub fn as_root(&self, command: &str) -> String {
+        match self.login.sudo {
+            true => format!("sudo -n {command}"),
+            false => command.to_owned(),
+        }
+    }
+
+    /// The command that runs a script as root.
+    pub fn script(&self, script: &str) -> String {
+        self.as_root(&format!("sh -c {}", text::shell::quoted(script)))
+    }
+
+    /// Runs a command with input that is written as it is made.
+    pub fn feed(
+        &self,
+        command: &str,
+        input: impl Fn(&mut dyn Write) -> std::io::Result<()>,
+    ) -> Result<Said> {
+        let run = || -> std::result::Result<Said, Box<dyn std::error::Error>> {
+            let mut channel = self.session.channel_session()?;
+            // Nobody reads a second stream, and one that is not read stops the command.
+            channel.handle_extended_data(ExtendedData::Normal)?;
+            channel.exec(command)?;
+            // A command that ended early says why.
+            let written = input(&mut channel);
+            let written = written.and(channel.send_eof().map_err(Into::into));
+            let (mut output, mut errors) = (String::new(), String::new());
+            channel.read_to_string(&mut output)?;
+            channel.stderr().read_to_string(&mut errors)?;
+            channel.wait_close()?;
+            if let Some(signal) = channel.exit_signal()?.exit_signal {
+                return Err(format!("it was ended by SIG{signal}").into());
+            }
+            if channel.exit_status()? == 0 {
+                written?;
+            }
+            Ok(Said {
+                status: channel.exit_status()?,
+                output,
+                errors,
+            })
+        };
+        run().map_err(|error| {
+            let first = command.split_whitespace().next().unwrap_or_default();
+            self.failed(&format!("running {first}"), error)
+        })
+    }
+
+    /// Runs a command that must succeed; what it printed.
+    pub fn run_well(&self, command: &str, input: &[u8]) -> Result<String> {
+        let said = self.feed(command, |to| to.write_all(input))?;
+        self.output(&format!("`{command}` ended with {}", said.status), said)
+    }
+
+    /// What a command printed, if it succeeded; else an error that begins with `failure`.
+    pub fn output(&self, failure: &str, said: Said) -> Result<String> {
+        match said.status {
+            0 => Ok(said.output.trim().to_owned()),
+            _ => Err(self.failed(failure, said.errors.trim())),
+        }
+    }
+
+    pub fn failed(&self, what: &str, error: impl std::fmt::Display) -> Error {
+        failed(&self.login, what, error)
     }
 }
 

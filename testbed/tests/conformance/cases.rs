@@ -9,7 +9,7 @@ use testbed::{Environment, Error, LinkQuality, Network, Node, NodeId, ProcessSta
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-pub type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
+pub type CaseResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
 pub const LIMIT: Duration = Duration::from_secs(10);
 /// How long a probe of a cut link is given before it counts as stopped.
@@ -24,7 +24,7 @@ macro_rules! ensure {
     };
 }
 
-pub async fn a_process_is_stopped_continued_and_killed(env: Arc<dyn Environment>) -> Outcome {
+pub async fn a_process_is_stopped_continued_and_killed(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     let process = programs::start(&**node, programs::echo(&**node, PORT)).await?;
     ensure!(
@@ -49,7 +49,9 @@ pub async fn a_process_is_stopped_continued_and_killed(env: Arc<dyn Environment>
     Ok(())
 }
 
-pub async fn a_program_that_is_missing_is_named_in_the_error(env: Arc<dyn Environment>) -> Outcome {
+pub async fn a_program_that_is_missing_is_named_in_the_error(
+    env: Arc<dyn Environment>,
+) -> CaseResult {
     let node = &env.nodes()[0];
     let mut program = programs::echo(&**node, PORT);
     program.path = "/does/not/exist".into();
@@ -68,7 +70,7 @@ pub async fn a_program_that_is_missing_is_named_in_the_error(env: Arc<dyn Enviro
 
 pub async fn a_client_reaches_a_node_and_is_refused_where_none_listens(
     env: Arc<dyn Environment>,
-) -> Outcome {
+) -> CaseResult {
     let node = &env.nodes()[1];
     let address = env.client_addr(node.id(), PORT);
     await_refusal(address).await?;
@@ -90,7 +92,7 @@ pub async fn a_client_reaches_a_node_and_is_refused_where_none_listens(
     Ok(())
 }
 
-pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> Outcome {
+pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> CaseResult {
     let network = network(&env)?;
     let (one, two) = (NodeId::new("n1"), NodeId::new("n2"));
     for (from, to) in [
@@ -137,7 +139,7 @@ pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> Outcom
     Ok(())
 }
 
-pub async fn heal_mends_every_link(env: Arc<dyn Environment>) -> Outcome {
+pub async fn heal_mends_every_link(env: Arc<dyn Environment>) -> CaseResult {
     let network = network(&env)?;
     let nodes: Vec<NodeId> = env.nodes().iter().map(|node| node.id().clone()).collect();
     for from in &nodes {
@@ -163,7 +165,7 @@ pub async fn heal_mends_every_link(env: Arc<dyn Environment>) -> Outcome {
 
 pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
     env: Arc<dyn Environment>,
-) -> Outcome {
+) -> CaseResult {
     let network = network(&env)?;
     let (one, two) = (&env.nodes()[0], &env.nodes()[1]);
     programs::start(&**two, programs::echo(&**two, PORT)).await?;
@@ -199,7 +201,7 @@ pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
 
 pub async fn a_connection_opened_during_a_cut_waits_for_its_end(
     env: Arc<dyn Environment>,
-) -> Outcome {
+) -> CaseResult {
     let network = network(&env)?;
     let node = &env.nodes()[2];
     let address = env.client_addr(node.id(), PORT);
@@ -220,7 +222,7 @@ pub async fn a_connection_opened_during_a_cut_waits_for_its_end(
     Ok(())
 }
 
-pub async fn bulk_data_arrives_whole(env: Arc<dyn Environment>) -> Outcome {
+pub async fn bulk_data_arrives_whole(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     programs::start(&**node, programs::echo(&**node, PORT)).await?;
     let stream = connect(env.client_addr(node.id(), PORT)).await?;
@@ -237,7 +239,9 @@ pub async fn bulk_data_arrives_whole(env: Arc<dyn Environment>) -> Outcome {
     Ok(())
 }
 
-pub async fn every_node_has_its_own_address_folder_and_name(env: Arc<dyn Environment>) -> Outcome {
+pub async fn every_node_has_its_own_address_folder_and_name(
+    env: Arc<dyn Environment>,
+) -> CaseResult {
     let nodes = env.nodes();
     ensure!(nodes.len() == 3, "{} nodes", nodes.len());
     for (number, node) in nodes.iter().enumerate() {
@@ -262,7 +266,7 @@ pub async fn every_node_has_its_own_address_folder_and_name(env: Arc<dyn Environ
 
 pub async fn a_node_in_namespaces_has_its_hostname_and_knows_the_others(
     env: Arc<dyn Environment>,
-) -> Outcome {
+) -> CaseResult {
     if env.name() != "netns" {
         return Ok(());
     }
@@ -278,7 +282,7 @@ pub async fn a_node_in_namespaces_has_its_hostname_and_knows_the_others(
     Ok(())
 }
 
-pub async fn a_node_is_given_a_file_and_asked_for_it(env: Arc<dyn Environment>) -> Outcome {
+pub async fn a_node_is_given_a_file_and_asked_for_it(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     let folder = node.dir().join("conf");
     let path = folder.join("server.conf");
@@ -296,7 +300,7 @@ pub async fn a_node_is_given_a_file_and_asked_for_it(env: Arc<dyn Environment>) 
     Ok(())
 }
 
-pub async fn teardown_leaves_no_process(env: Arc<dyn Environment>) -> Outcome {
+pub async fn teardown_leaves_no_process(env: Arc<dyn Environment>) -> CaseResult {
     for node in env.nodes() {
         let process = programs::start(&**node, programs::echo(&**node, PORT)).await?;
         node.signal(&process, Signal::Stop).await?;
@@ -319,7 +323,7 @@ pub async fn teardown_leaves_no_process(env: Arc<dyn Environment>) -> Outcome {
     Ok(())
 }
 
-pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -> Outcome {
+pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -> CaseResult {
     let network = network(&env)?;
     let (one, two) = (NodeId::new("n1"), NodeId::new("n2"));
     let quality = LinkQuality {
@@ -398,7 +402,7 @@ pub async fn connect(
     }
 }
 
-async fn await_refusal(address: SocketAddr) -> Outcome {
+async fn await_refusal(address: SocketAddr) -> CaseResult {
     let deadline = Instant::now() + LIMIT;
     loop {
         let attempt = TcpStream::connect(address).await;
@@ -410,7 +414,7 @@ async fn await_refusal(address: SocketAddr) -> Outcome {
     }
 }
 
-async fn await_answers(node: &dyn Node, count: usize) -> Outcome {
+async fn await_answers(node: &dyn Node, count: usize) -> CaseResult {
     let deadline = Instant::now() + LIMIT;
     while programs::answers(node).await.len() < count {
         ensure!(Instant::now() < deadline, "fewer than {count} answers");

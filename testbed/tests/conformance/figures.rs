@@ -1,6 +1,6 @@
 //! What the links of an environment cost, printed for information: nothing here fails for being slow.
 
-use crate::cases::{LIMIT, Outcome, PORT, connect, echoes};
+use crate::cases::{CaseResult, LIMIT, PORT, connect, echoes};
 use crate::programs;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// the round trip of eight bytes from the controller to a node and back, beside
 /// one within the controller.
-pub async fn info_round_trip(env: Arc<dyn Environment>) -> Outcome {
+pub async fn info_round_trip(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     programs::start(&**node, programs::echo(&**node, PORT)).await?;
     let (median, tail) = round_trips_us(env.client_addr(node.id(), PORT)).await?;
@@ -27,7 +27,7 @@ pub async fn info_round_trip(env: Arc<dyn Environment>) -> Outcome {
 
 /// how many round trips of 256 bytes the links carry with many connections at
 /// once, and what the thread that moves them costs.
-pub async fn info_throughput(env: Arc<dyn Environment>) -> Outcome {
+pub async fn info_throughput(env: Arc<dyn Environment>) -> CaseResult {
     const CONNECTIONS: usize = 64;
     const TIME: Duration = Duration::from_secs(1);
     let mut streams = Vec::new();
@@ -64,7 +64,7 @@ pub async fn info_throughput(env: Arc<dyn Environment>) -> Outcome {
 
 /// how quickly bulk data goes to all nodes and back, and how many segments the
 /// controller had to send again because a queue was full.
-pub async fn info_bulk(env: Arc<dyn Environment>) -> Outcome {
+pub async fn info_bulk(env: Arc<dyn Environment>) -> CaseResult {
     const BYTES: usize = 32 << 20;
     let (mut tasks, mut resent) = (Vec::new(), programs::segments_sent_again());
     for node in env.nodes() {

@@ -1,7 +1,7 @@
 //! What must hold of the processes around an environment: nothing outlives the controller, signals and
 //! exit codes pass through, files belong to the user.
 
-use crate::cases::Outcome;
+use crate::cases::CaseResult;
 use crate::suite::Suite;
 use crate::{User, programs};
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ pub fn every_case(suite: &mut Suite, environment: &str, user: &User) {
 }
 
 /// The part of a controller: a program on every node, then what `behaviour` says.
-pub fn controller(environment: &str, folder: &Path, behaviour: &str) -> Outcome {
+pub fn controller(environment: &str, folder: &Path, behaviour: &str) -> CaseResult {
     crate::runtime().block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let env = testbed::open(environment, crate::NODES, folder).await?;
@@ -74,7 +74,7 @@ impl Run {
         Ok(Self { child, folder })
     }
 
-    fn await_ready(&mut self) -> Outcome {
+    fn await_ready(&mut self) -> CaseResult {
         let mut output = BufReader::new(self.child.stdout.as_mut().ok_or("no output")?);
         let mut line = String::new();
         output.read_line(&mut line)?;
@@ -100,7 +100,7 @@ impl Run {
             .collect()
     }
 
-    fn kill(&mut self) -> Outcome {
+    fn kill(&mut self) -> CaseResult {
         self.child.kill()?;
         self.exit()?;
         self.await_end()
@@ -119,7 +119,7 @@ impl Run {
     }
 
     /// Waits until no process of the run is left.
-    fn await_end(&self) -> Outcome {
+    fn await_end(&self) -> CaseResult {
         let deadline = Instant::now() + LIMIT;
         loop {
             let left = programs::processes_of(self.folder.path());
@@ -141,7 +141,7 @@ impl Drop for Run {
     }
 }
 
-fn killed_at_any_moment(environment: &str, user: &User) -> Outcome {
+fn killed_at_any_moment(environment: &str, user: &User) -> CaseResult {
     let before = mounts_and_interfaces()?;
     for moment_ms in [0, 1, 3, 10, 20, 40, 80] {
         let mut run = Run::start(environment, user, "wait")?;
@@ -168,7 +168,7 @@ fn killed_at_any_moment(environment: &str, user: &User) -> Outcome {
     }
 }
 
-fn signalled(environment: &str, user: &User) -> Outcome {
+fn signalled(environment: &str, user: &User) -> CaseResult {
     let mut run = Run::start(environment, user, "wait")?;
     run.await_ready()?;
     let outer = nix::unistd::Pid::from_raw(run.child.id() as i32);
@@ -181,7 +181,7 @@ fn signalled(environment: &str, user: &User) -> Outcome {
     }
 }
 
-fn aborted(environment: &str, user: &User) -> Outcome {
+fn aborted(environment: &str, user: &User) -> CaseResult {
     let mut run = Run::start(environment, user, "abort")?;
     run.await_ready()?;
     let status = run.exit()?;
@@ -198,7 +198,7 @@ fn aborted(environment: &str, user: &User) -> Outcome {
     Ok(())
 }
 
-fn files(environment: &str, user: &User) -> Outcome {
+fn files(environment: &str, user: &User) -> CaseResult {
     let mut run = Run::start(environment, user, "wait")?;
     run.await_ready()?;
     run.kill()?;

@@ -1,6 +1,6 @@
 //! The ssh environment on machines made for it, each an sshd in namespaces of its own (`agent/tests/lab.sh`).
 
-use crate::{NODES, cases::Outcome};
+use crate::{NODES, cases::CaseResult};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ pub async fn open(
 }
 
 /// How long an order to an agent takes, and a fault: a cut until it is in the kernel.
-pub async fn info_orders(env: Arc<dyn Environment>) -> Outcome {
+pub async fn info_orders(env: Arc<dyn Environment>) -> CaseResult {
     let network = env.network().ok_or("no network")?;
     let (one, two) = (testbed::NodeId::numbered(1), testbed::NodeId::numbered(2));
     let mut took = Vec::new();

@@ -47,7 +47,7 @@ fn main() -> ExitCode {
 }
 
 /// The parts that run in an environment.
-fn inner(words: &[&str]) -> cases::Outcome {
+fn inner(words: &[&str]) -> cases::CaseResult {
     match words {
         ["suite", name, folder, filters @ ..] => suite::cases(name, Path::new(folder), filters),
         ["controller", name, folder, behaviour] => {

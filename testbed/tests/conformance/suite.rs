@@ -1,6 +1,6 @@
 //! Runs test cases one after another, says how each ended, and counts.
 
-use crate::cases::{self, Outcome};
+use crate::cases::{self, CaseResult};
 use crate::figures;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ impl Suite {
         }
     }
 
-    pub fn run(&mut self, name: &str, case: impl FnOnce() -> Outcome) {
+    pub fn run(&mut self, name: &str, case: impl FnOnce() -> CaseResult) {
         let title = format!("{}::{name}", self.environment);
         if !self.filters.is_empty() && !self.filters.iter().any(|part| title.contains(part)) {
             return;
@@ -40,7 +40,7 @@ impl Suite {
         }
     }
 
-    pub fn end(self) -> Outcome {
+    pub fn end(self) -> CaseResult {
         println!(
             "{}: {} passed; {} failed",
             self.environment, self.passed, self.failed
@@ -53,7 +53,7 @@ impl Suite {
 }
 
 /// Every case of [`cases`] and [`figures`], each in a fresh environment.
-pub fn cases(name: &str, folder: &Path, filters: &[&str]) -> Outcome {
+pub fn cases(name: &str, folder: &Path, filters: &[&str]) -> CaseResult {
     let mut suite = Suite::new(name, filters);
     macro_rules! each {
         ($room:ident: $($case:ident),+ $(,)?) => {
@@ -87,9 +87,9 @@ pub fn cases(name: &str, folder: &Path, filters: &[&str]) -> Outcome {
     suite.end()
 }
 
-fn fresh<F>(name: &str, folder: &Path, case: impl FnOnce(Arc<dyn Environment>) -> F) -> Outcome
+fn fresh<F>(name: &str, folder: &Path, case: impl FnOnce(Arc<dyn Environment>) -> F) -> CaseResult
 where
-    F: Future<Output = Outcome>,
+    F: Future<Output = CaseResult>,
 {
     crate::runtime().block_on(async {
         let env = open(name, folder).await?;

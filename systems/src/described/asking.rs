@@ -1,0 +1,197 @@
+//! Requests that are no operations: whether servers are ready, how they are, and that the leader hand over.
+
+use super::answer::ServerAnswer;
+use super::ask::{Ask, Connections};
+use super::status::{Told, Words};
+use super::template::Names;
+use super::{Described, OnNode, description, lines};
+use crate::request::connect;
+use crate::{Admin, Error, Monitor, Result, ServerStatus};
+use async_trait::async_trait;
+use futures::future::join_all;
+use std::sync::Arc;
+use std::time::Duration;
+use testbed::{Environment, NodeId};
+
+/// One request while waiting for a cluster.
+const ASK_LIMIT: Duration = Duration::from_millis(500);
+
+impl Described {
+    /// Sends a request that is no operation, on a connection of its own. A slow store gets more time than `limit`.
+    pub(super) async fn send(
+        &self,
+        ask: &Ask,
+        node: &OnNode,
+        names: &dyn Names,
+        limit: Duration,
+    ) -> std::result::Result<ServerAnswer, String> {
+        let told = self.description.server.late_after;
+        let limit = told.map_or(limit, |late| limit.max(2 * late.0));
+        if !ask.command.is_empty() {
+            let ran = async { node.run(&node.command(&ask.command, "command")?).await };
+            return ran
+                .await
+                .map(|()| Default::default())
+                .map_err(|error| error.to_string());
+        }
+        if !ask.client.is_empty() {
+            let mut client = lines::LinesClient::new(Arc::clone(&self.clients), node.clone());
+            let value = client.call(&ask.client_words(names)?, limit).await?;
+            return Ok(ServerAnswer::of_json(value));
+        }
+        let mut connections = Connections::through(self.http.clone());
+        let sent = ask
+            .send(&mut connections, node.server(ask.port), names, limit)
+            .await;
+        sent.map_err(|failure| failure.reason().to_string())
+    }
+
+    /// The same; an answer that does not say that it was done is an error.
+    pub(super) async fn ask(
+        &self,
+        ask: &Ask,
+        names: &OnNode,
+        limit: Duration,
+    ) -> std::result::Result<ServerAnswer, String> {
+        let server = names.server(ask.port);
+        let why = match self.send(ask, names, names, limit).await {
+            Ok(answer) if ask.done(&answer, names) => return Ok(answer),
+            Ok(answer) => match ask.ok.unmet(&answer, names) {
+                Some(unmet) => format!("{unmet}, in the answer {}", answer.in_short()),
+                None => answer.in_short(),
+            },
+            Err(why) if !ask.command.is_empty() => return Err(why),
+            Err(why) => why,
+        };
+        Err(format!("`{}` at {server}: {why}", ask.shown(names)?.trim()))
+    }
+
+    async fn words(&self, id: &NodeId, limit: Duration) -> std::result::Result<Words, String> {
+        let names = self.deployment.on(id).map_err(|error| error.to_string())?;
+        let mut words = Words::default();
+        for (i, ask) in self.description.server.status.0.iter().enumerate() {
+            // Only the first answer is needed anew each time: counters take servers more work than they are worth.
+            let answer = match names.recent(i).filter(|_| i > 0) {
+                Some(answer) => answer,
+                None => names.keep(i, self.ask(ask, &names, limit).await?),
+            };
+            words.add(ask, &answer, &names);
+        }
+        if self.description.server.status.0.is_empty() {
+            let server = match names.node().addr() {
+                // Clients go through a proxy there, which accepts connections whether a server does or not.
+                own if own.is_loopback() => (own, self.description.port).into(),
+                _ => names.server(None),
+            };
+            connect(server, limit)
+                .await
+                .map_err(|_| format!("no connection to {server}"))?;
+        }
+        if let (None, Some(applied), Some(kept)) = (
+            words.status.first_index,
+            words.status.applied,
+            Monitor::entries_kept(self),
+        ) {
+            words.status.first_index = Some(applied.saturating_sub(kept).max(1));
+        }
+        Ok(words)
+    }
+
+    /// What keeps the cluster from serving; nothing when every server is ready.
+    pub(super) async fn why_not_ready(&self, env: &dyn Environment) -> Option<String> {
+        let ready = &self.description.server.ready.0;
+        let why_not = |id| async move {
+            if ready.is_empty() {
+                return self.words(id, ASK_LIMIT).await.map(drop);
+            }
+            let names = self.deployment.on(id).map_err(|error| error.to_string())?;
+            for ask in ready {
+                self.ask(ask, &names, ASK_LIMIT).await?;
+            }
+            Ok(())
+        };
+        let ids = || env.nodes().iter().map(|node| node.id());
+        let answers = join_all(ids().map(why_not)).await;
+        ids()
+            .zip(answers)
+            .find_map(|(id, answer)| Some(format!("{id}: {}", answer.err()?)))
+    }
+}
+
+#[async_trait]
+impl Monitor for Described {
+    async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
+        match self.words(id, limit).await {
+            Ok(words) => Ok(self.deployment.translate(id, words)),
+            Err(error) => Err(self.processes.no_status(id, error).await),
+        }
+    }
+
+    fn tells_log_start(&self) -> bool {
+        let server = &self.description.server;
+        (server.tells(Told::FirstIndex) || !server.keeps_entries.is_empty())
+            && server.tells(Told::ImagesReceived)
+    }
+
+    fn entries_kept(&self) -> Option<u64> {
+        let server = &self.description.server;
+        let installation = &self.deployment.installation;
+        if !server.keeps_entries_since.is_empty()
+            && let Some(version) = installation.version(self.description, &self.program)
+            && let Some(kept) = server.kept_by(&version)
+        {
+            return Some(kept);
+        }
+        let settings = self.deployment.settings.lock();
+        let names = description::Settings(&settings);
+        let numbers = self.description.server.keeps_entries.iter();
+        let numbers = numbers.map(|number| number.fill(&names).ok()?.parse::<u64>().ok());
+        numbers.reduce(|sum, number| Some(sum? + number?)).flatten()
+    }
+}
+
+#[async_trait]
+impl Admin for Described {
+    async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
+        let refusal = self.try_transfer(to, limit).await?;
+        refusal.map_or(Ok(()), |why| Err(Error::Failed(why)))
+    }
+
+    async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
+        let Some(ask) = &self.description.server.transfer else {
+            return Err(self.can_t("hand over"));
+        };
+        let env = self.deployment.env()?;
+        let asked = env.nodes().iter().map(|node| async move {
+            let words = self.words(node.id(), ASK_LIMIT).await.ok()?;
+            let status = self.deployment.translate(node.id(), words);
+            (status.role == "leader").then(|| node.id().clone())
+        });
+        let leader = join_all(asked).await.into_iter().flatten().next();
+        let leader = leader.ok_or_else(|| Error::Failed("no server leads".into()))?;
+        let mut ids = env.nodes().iter().map(|node| node.id());
+        let heir = to.or(ids.find(|id| **id != leader)).cloned();
+        let names = self.deployment.on(&leader)?.with_target(heir);
+        let said = |why: String| format!("{leader} does not hand over: {why}");
+        match self.send(ask, &names, &names, limit).await {
+            Ok(answer) if ask.done(&answer, &names) => Ok(None),
+            Ok(answer) if ask.fail.0.iter().any(|fail| fail.hold(&answer, &names)) => {
+                Ok(Some(said(answer.in_short())))
+            }
+            Ok(answer) => Err(Error::Failed(said(answer.in_short()))),
+            Err(why) => Err(Error::Failed(said(why))),
+        }
+    }
+
+    async fn remove_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
+        Err(self.can_t("change its members"))
+    }
+
+    async fn add_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
+        Err(self.can_t("change its members"))
+    }
+
+    fn changes_members(&self) -> bool {
+        false
+    }
+}

@@ -1,0 +1,305 @@
+//! What a description must satisfy beyond its form: fields that fit together, and names that mean something where they stand.
+
+use super::{Addresses, Ask, Description, Nothing, Template};
+use crate::described::answer::Place;
+use crate::described::operations::KNOWN;
+use crate::described::template::{Check, Name};
+use std::path::Path;
+use text::similar;
+
+/// An error says where something is wrong, as a path in the file, and what.
+type Checked = Result<(), (String, String)>;
+
+const NO_COMMAND: &str = "a list is needed: the program, then its arguments";
+/// Names on a node.
+const NODE: [&str; 15] = [
+    "node",
+    "number",
+    "addr",
+    "first",
+    "first.addr",
+    "port",
+    "dir",
+    "data",
+    "here",
+    "shared",
+    "run",
+    "state",
+    "count",
+    "others",
+    "majority",
+];
+const PEER: [&str; 3] = ["peer", "peer.number", "peer.addr"];
+const TARGET: [&str; 2] = ["target", "target.id"];
+const OPERATION: [&str; 3] = ["key", "node", "deadline_ms"];
+
+fn at(path: &str, checked: Result<(), String>) -> Checked {
+    checked.map_err(|problem| (path.to_owned(), problem))
+}
+
+fn refuse(path: &str, problem: impl Into<String>) -> Checked {
+    Err((path.to_owned(), problem.into()))
+}
+
+/// Checks every name in the texts of a field.
+fn texts<'t>(path: &str, all: impl IntoIterator<Item = &'t Template>, known: Check) -> Checked {
+    at(path, all.into_iter().try_for_each(|text| text.check(known)))
+}
+
+/// The same for requests, in which places of the answer can be named too.
+fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Ask>, known: Check) -> Checked {
+    let known = |name: &Name| match name.name.parse::<Place>() {
+        Ok(_) => Ok(()),
+        Err(_) => known(name),
+    };
+    at(path, all.into_iter().try_for_each(|ask| ask.check(&known)))
+}
+
+/// What may have been meant, and all that is known.
+fn known_instead(name: &str, known: &[&str]) -> String {
+    let hint = similar::hint(name, known.iter().copied());
+    format!("{hint}; known: {}", known.join(", "))
+}
+
+impl Description {
+    pub(super) fn check(&self) -> Checked {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if self.system.is_empty() || !self.system.chars().all(is_plain) {
+            let problem = "a name of letters, digits, '-', '_' and '.' is needed";
+            return refuse("system", problem);
+        }
+        if let Some(maelstrom) = &self.maelstrom {
+            if self.server.start != maelstrom.program || self.client.is_some() {
+                let problem = "its program is server and client: neither `server.start` nor `client` are needed";
+                return refuse("maelstrom", problem);
+            }
+            if maelstrom.program.is_empty() {
+                return refuse("maelstrom.program", NO_COMMAND);
+            }
+        }
+        if self.port == 0 {
+            let problem = "a port is needed: where its servers listen for clients";
+            return refuse("port", problem);
+        }
+        self.check_image()?;
+        if self.server.start.is_empty() && self.image.is_none() {
+            return refuse("server.start", NO_COMMAND);
+        }
+        self.check_settings()?;
+        for (name, task) in &self.upkeep {
+            at(&format!("upkeep.{name}"), task.check(&self.names(&[&NODE])))?;
+        }
+        self.check_server()?;
+        self.check_own()?;
+        self.check_senders()?;
+        for (name, command) in &self.by_hand {
+            let path = &format!("by-hand.{name}");
+            let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
+                return refuse(path, "no such operation");
+            };
+            let known = self.names(&[&["key", "node", "port"], own]);
+            texts(path, [command], &known)?;
+        }
+        self.check_client()?;
+        self.check_operations()
+    }
+
+    fn check_image(&self) -> Checked {
+        let (server, has_none) = (&self.server, self.image_name().is_none());
+        let is_place =
+            |path: &String| path.starts_with('/') && Path::new(path).file_name().is_some();
+        if self.image.is_some() && self.root.is_some() {
+            refuse("root", "there is an `image` as well: one of them is enough")
+        } else if self.root.as_deref() == Some("") {
+            refuse("root", "the path of a folder is needed")
+        } else if has_none && server.entrypoint.is_some() {
+            refuse("server.entrypoint", "it needs an `image`")
+        } else if has_none && !server.mounts.is_empty() {
+            refuse("server.mounts", "they need an `image` or a `root`")
+        } else if !server.mounts.keys().all(is_place) {
+            let problem = "each begins with a whole path in the image, such as /var/lib/db";
+            refuse("server.mounts", problem)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn check_settings(&self) -> Checked {
+        for (name, setting) in &self.settings {
+            let path = |field| format!("settings.{name}{field}");
+            let accept = |value: &Template| setting.accept(&value.fill(&Nothing)?);
+            at(&path(""), setting.default.fill(&Nothing).map(drop))?;
+            at(&path(".default"), accept(&setting.default))?;
+            at(&path(".variable"), setting.accept(&setting.default_text))?;
+            at(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
+        }
+        Ok(())
+    }
+
+    fn check_client(&self) -> Checked {
+        let Some(client) = &self.client else {
+            return Ok(());
+        };
+        if !self.operations.is_empty() {
+            let problem = "there is a program, and requests as well: one of them is enough";
+            return refuse("client", problem);
+        }
+        let known = self.names(&[&["here", "shared"]]);
+        texts("client.program", &client.program, &known)?;
+        if client.program.is_empty() || client.parallel == 0 {
+            let problem = "a command is needed, and `parallel` of 1 at least";
+            return refuse("client.program", problem);
+        }
+        Ok(())
+    }
+
+    fn check_operations(&self) -> Checked {
+        if self.operations.is_empty() && self.client.is_none() && self.maelstrom.is_none() {
+            let problem = "requests for operations are needed, or a client program";
+            return refuse("operations", problem);
+        }
+        for (name, ask) in &self.operations {
+            let path = &format!("operations.{name}");
+            let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
+                let known = known_instead(name, &KNOWN.map(|(known, _)| known));
+                return refuse(path, format!("no such operation{known}"));
+            };
+            if ask.events.is_some() != (name == "watch") {
+                let problem = "`watch` needs `events`, and no other operation has them";
+                return refuse(path, problem);
+            }
+            requests(path, [ask], &self.names(&[&OPERATION, own]))?;
+        }
+        Ok(())
+    }
+
+    fn check_own(&self) -> Checked {
+        for (name, ask) in &self.own {
+            let path = &format!("own.{name}");
+            if self.client.is_some() {
+                return refuse(path, "a client program names its reads in `client.own`");
+            }
+            if !["read", "list", "elements"].contains(&name.as_str()) {
+                return refuse(path, "no such read; known: read, list, elements");
+            }
+            if ask.value.is_none() {
+                let problem = "`value` is needed: where the answer has what was read";
+                return refuse(path, problem);
+            }
+            requests(path, [ask], &self.names(&[&OPERATION]))?;
+        }
+        let mut named = self.client.iter().flat_map(|client| &client.own);
+        if let Some(name) = named.find(|name| !["read", "list"].contains(&name.as_str())) {
+            let problem = format!("`{name}` is no read; known: read, list");
+            return refuse("client.own", problem);
+        }
+        Ok(())
+    }
+
+    /// Requests that go to a command or to the client program stand where these can serve them.
+    fn check_senders(&self) -> Checked {
+        let is_local = |ask: &Ask| !ask.command.is_empty() || !ask.client.is_empty();
+        for (path, asks) in [("operations", &self.operations), ("own", &self.own)] {
+            if let Some((name, _)) = asks.iter().find(|(_, ask)| is_local(ask)) {
+                let problem = "an operation is a request over the network; for anything else write a client program";
+                return refuse(&format!("{path}.{name}"), problem);
+            }
+        }
+        let server = &self.server;
+        let upkeep = self
+            .upkeep
+            .values()
+            .map(|task| ("upkeep", &task.requests.0[..]));
+        let own = [
+            ("server.form", server.form.as_slice()),
+            ("server.ready", &server.ready.0),
+            ("server.status", &server.status.0),
+            ("server.transfer", server.transfer.as_slice()),
+        ];
+        for (path, asks) in own.into_iter().chain(upkeep) {
+            if self.client.is_none() && asks.iter().any(|ask| !ask.client.is_empty()) {
+                return refuse(path, "`client` needs a client program");
+            }
+            if path == "server.status" && asks.iter().any(|ask| !ask.command.is_empty()) {
+                let problem = "it is asked too often for a `command`; use a request or `client`";
+                return refuse(path, problem);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_server(&self) -> Checked {
+        let server = &self.server;
+        let lists = server.lists.keys().chain(server.texts.keys());
+        let on_node = &self.names(&[&NODE, &Vec::from_iter(lists.map(String::as_str))]);
+        texts("server.start", &server.start, on_node)?;
+        let entrypoint = server.entrypoint.iter().flatten();
+        texts("server.entrypoint", entrypoint, on_node)?;
+        texts("server.mounts", server.mounts.values(), on_node)?;
+        let commands = server.prepare.iter().chain(server.helpers.values());
+        let all = server.start.iter().chain(commands.flatten());
+        let mut names = all.chain(server.texts_on_node()).flat_map(Template::names);
+        if server.addresses == Addresses::Own && names.any(|name| name.name == "first.addr") {
+            let problem = "with `own` addresses servers reach the first one at `{first:PORT}`: by `{first.addr}` they \
+                           would pass by what cuts their links";
+            return refuse("server.addresses", problem);
+        }
+        texts("server.version", &server.version, on_node)?;
+        texts("server.jar", &server.jar, &self.names(&[]))?;
+        if let Some(late) = server.late_after
+            && !(1..=30_000).contains(&late.0.as_millis())
+        {
+            return refuse("server.late-after", "1ms to 30s are allowed");
+        }
+        texts("server.keeps-entries", &server.keeps_entries, on_node)?;
+        for (i, command) in server.prepare.iter().enumerate() {
+            texts(&format!("server.prepare[{i}]"), command, on_node)?;
+        }
+        for (name, command) in &server.helpers {
+            texts(&format!("server.helpers.{name}"), command, on_node)?;
+        }
+        for (name, text) in &server.files {
+            texts(&format!("server.files.{name}"), [text], on_node)?;
+        }
+        for (name, text) in &server.environment {
+            texts(&format!("server.environment.{name}"), [text], on_node)?;
+        }
+        for (name, list) in &server.lists {
+            let known = self.names(&[&NODE, &PEER]);
+            texts(&format!("server.lists.{name}"), [&list.each], &known)?;
+        }
+        for (name, text) in &server.texts {
+            let both = [&text.first, &text.others];
+            texts(&format!("server.texts.{name}"), both, &self.names(&[&NODE]))?;
+        }
+        requests("server.form", &server.form, on_node)?;
+        requests("server.ready", &server.ready.0, on_node)?;
+        requests("server.status", &server.status.0, on_node)?;
+        let with_target = self.names(&[&NODE, &TARGET]);
+        requests("server.transfer", &server.transfer, &with_target)
+    }
+
+    /// Refuses names that mean nothing in a place where these do, and the settings.
+    fn names(&self, known: &[&[&str]]) -> impl Fn(&Name) -> Result<(), String> + use<> {
+        let mut known = Vec::from_iter(known.concat().into_iter().map(str::to_owned));
+        known.extend(self.settings.keys().map(|key| format!("set.{key}")));
+        move |Name { name, .. }| {
+            if known.contains(name) {
+                return Ok(());
+            }
+            let known = known_instead(name, &Vec::from_iter(known.iter().map(String::as_str)));
+            Err(format!("`{{{name}}}` means nothing here{known}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_unknown_name_in_a_variable_is_refused_in_its_place() {
+        let text = "system: a\nport: 1\nserver:\n  start: [a]\n  environment:\n    ID: '{nod}'";
+        let refusal = super::Description::parse(text, "a.yaml").unwrap_err();
+        let expected = "a.yaml:6:9: server.environment.ID: `{nod}` means nothing here";
+        assert!(refusal.to_string().starts_with(expected), "{refusal}");
+    }
+}

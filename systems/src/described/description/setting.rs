@@ -1,0 +1,140 @@
+//! The settings that a description offers: their defaults, and what they may be.
+
+use super::{Description, Name, Template};
+use crate::{Error, SettingDoc};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use text::similar;
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Setting {
+    pub default: Template,
+    /// An environment variable that gives the default, where it is set.
+    pub variable: Option<String>,
+    /// A whole number within these bounds.
+    pub from: Option<u64>,
+    pub to: Option<u64>,
+    #[serde(default)]
+    pub one_of: Vec<Template>,
+    pub help: String,
+    pub means: Option<Means>,
+    /// It may change how long a recovery takes: values that a tuning holds against the present one.
+    #[serde(default, rename = "try")]
+    pub to_try: Vec<Template>,
+    /// For people.
+    #[serde(skip)]
+    pub(super) default_text: String,
+    #[serde(skip)]
+    allowed_text: String,
+}
+
+/// What a value means in terms that all systems share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Means {
+    IntervalEntries,
+    IntervalBytes,
+    IntervalSeconds,
+    /// The log grows by so many percent of the last checkpoint; 0 for never.
+    IntervalPercent,
+    /// As Redis has it: seconds, then how many changes there must be, and perhaps more such pairs, of which the first
+    /// is taken for the interval; nothing for never.
+    IntervalSecondsChanges,
+}
+
+impl Setting {
+    /// Makes the texts for people.
+    pub(super) fn complete(&mut self) {
+        let mut given = self.variable.iter().flat_map(std::env::var);
+        let given = given.find(|value| !value.is_empty());
+        self.default_text = given.or(self.default.literal()).unwrap_or_default();
+        self.allowed_text = self.allowed();
+    }
+
+    pub(crate) fn values_to_try(&self) -> Vec<String> {
+        self.to_try.iter().filter_map(Template::literal).collect()
+    }
+
+    fn choices(&self) -> Vec<String> {
+        self.one_of.iter().filter_map(Template::literal).collect()
+    }
+
+    fn allowed(&self) -> String {
+        let choices = self.choices();
+        match (choices.is_empty(), self.from, self.to) {
+            (false, ..) => choices.join(", "),
+            (true, None, None) => "any text".into(),
+            (true, from, None) => format!("a whole number from {}", from.unwrap_or_default()),
+            (true, from, Some(to)) => format!("{} to {to}", from.unwrap_or_default()),
+        }
+    }
+
+    pub(super) fn accept(&self, value: &str) -> Result<(), String> {
+        let choices = self.choices();
+        let is_allowed = match (choices.is_empty(), self.from, self.to) {
+            (false, ..) => choices.iter().any(|choice| choice == value),
+            (true, None, None) => true,
+            (true, from, to) => value.parse::<u64>().is_ok_and(|number| {
+                number >= from.unwrap_or_default() && to.is_none_or(|to| number <= to)
+            }),
+        };
+        match is_allowed {
+            true => Ok(()),
+            false => Err(format!(
+                "{value:?} is not allowed; allowed: {}",
+                self.allowed()
+            )),
+        }
+    }
+}
+
+impl Description {
+    /// The chosen settings, and the defaults of all others.
+    pub fn settle(
+        &self,
+        chosen: &BTreeMap<String, String>,
+    ) -> crate::Result<BTreeMap<String, String>> {
+        let name = &self.system;
+        for (key, value) in chosen {
+            let Some(setting) = self.settings.get(key) else {
+                let keys = || self.settings.keys().map(String::as_str);
+                let known = match self.settings.is_empty() {
+                    true => "it has none".to_owned(),
+                    false => format!("known: {}", keys().collect::<Vec<_>>().join(", ")),
+                };
+                let hint = similar::hint(key, keys());
+                return Err(Error::Setting(format!(
+                    "{name}: unknown setting `{key}`{hint}; {known}"
+                )));
+            };
+            let checked = setting.accept(value);
+            checked.map_err(|problem| Error::Setting(format!("{name}: `{key}`: {problem}")))?;
+        }
+        let all = self.settings.iter().map(|(key, setting)| {
+            let value = chosen.get(key).unwrap_or(&setting.default_text);
+            (key.clone(), value.clone())
+        });
+        Ok(all.collect())
+    }
+
+    /// Whether a setting is told to a server by its command alone, so that one that has run takes another value of it.
+    pub fn is_of_the_command(&self, setting: &str) -> bool {
+        let is_it = |name: &Name| name.name.strip_prefix("set.") == Some(setting);
+        let names_it = |text: &Template| text.names().any(is_it);
+        let server = &self.server;
+        let once = server.prepare.iter().flatten().chain(server.files.values());
+        server.start.iter().any(names_it) && !once.chain(self.client_command()).any(names_it)
+    }
+
+    /// For `shakedown list`.
+    pub fn docs(&'static self) -> Vec<SettingDoc> {
+        let docs = self.settings.iter().map(|(key, setting)| SettingDoc {
+            key,
+            default: &setting.default_text,
+            allowed: &setting.allowed_text,
+            help: &setting.help,
+        });
+        docs.collect()
+    }
+}

@@ -1,0 +1,223 @@
+//! The processes of a client program: started when clients need them, used again, and replaced when they hang.
+
+use super::process::{Record, Running};
+use crate::client_clocks::ClientClocks;
+use crate::described::description::{Description, Settings};
+use crate::described::template::{Name, Names, fill_all};
+use crate::described::{Installation, placed, programs::find};
+use crate::{Error, Result};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::fs::OpenOptions;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use testbed::container::{self, Container};
+use tokio::process::Command;
+
+/// A program that owes an answer and has said nothing for so long is taken for hung. Many of them start at once, and on
+/// a busy machine that takes a while.
+pub(super) const SILENCE: Duration = Duration::from_secs(5);
+/// Processes at a time: a store that answers nobody must not fill the machine with clients that wait for it.
+const MOST_PROCESSES: usize = 128;
+/// After so many starts without one answer, the program is not to be relied on.
+const FRUITLESS: u64 = 10;
+/// Stands for `{shared}` in the command until a run has that folder. No argument can have it.
+const SHARED: &str = "\0";
+
+/// All processes of one run.
+pub struct Programs {
+    pub clocks: Option<ClientClocks>,
+    /// Clients that one process serves at a time.
+    parallel: usize,
+    command: Vec<String>,
+    /// What it runs in, if not on this machine as it is.
+    container: Mutex<Option<Container>>,
+    folder: Mutex<PathBuf>,
+    /// Files that the program needs beside it.
+    files: &'static [(&'static str, &'static str)],
+    /// What the processes say on standard error.
+    log: Mutex<Option<PathBuf>>,
+    pub(super) idle: Mutex<Vec<Seat>>,
+    shared: Mutex<String>,
+    pub(super) silence: Duration,
+    pub(super) requests: AtomicU64,
+    seats: AtomicU64,
+    pub(super) record: Arc<Record>,
+}
+
+/// A place in a process, for one client at a time. The program knows it by its number.
+pub(super) struct Seat {
+    pub number: u64,
+    pub process: Arc<Running>,
+}
+
+impl Programs {
+    /// Checks that the program is there.
+    pub fn new(
+        description: &'static Description,
+        settings: &BTreeMap<String, String>,
+        installation: &Installation,
+    ) -> Result<Self> {
+        let client = description.client.as_ref();
+        let names = |name: &Name| match name.name.as_str() {
+            "here" => Some(description.folder.display().to_string()),
+            "shared" => Some(SHARED.into()),
+            _ => Settings(settings).owned(name),
+        };
+        let mut command = fill_all(description.client_command(), &names)
+            .map_err(|error| Error::Setting(format!("client.program: {error}")))?;
+        let container =
+            installation.for_client(description, command.first().map_or("", String::as_str))?;
+        if let (Some(program), None) = (command.first_mut(), &container) {
+            let found = find(program, &description.folder, &description.server.paths);
+            let found = found.ok_or_else(|| {
+                let name = &description.system;
+                Error::Failed(format!(
+                    "{name}: its client program `{program}` is not installed"
+                ))
+            })?;
+            *program = found.display().to_string();
+        }
+        Ok(Self {
+            clocks: client
+                .filter(|client| client.stamps)
+                .map(|_| ClientClocks::default()),
+            parallel: client.map_or(1, |client| client.parallel),
+            command,
+            container: Mutex::new(container),
+            folder: Mutex::new(description.folder.clone()),
+            files: description.files,
+            log: Mutex::default(),
+            idle: Mutex::default(),
+            shared: Mutex::default(),
+            silence: description
+                .server
+                .late_after
+                .map_or(SILENCE, |late| SILENCE + 8 * late.0),
+            requests: AtomicU64::new(1),
+            seats: AtomicU64::new(1),
+            record: Arc::default(),
+        })
+    }
+
+    /// A new run, with a folder for what the processes say on standard error.
+    pub fn begin(&self, folder: &Path) -> Result<()> {
+        self.idle.lock().clear();
+        *self.shared.lock() = folder.join(crate::SHARED).display().to_string();
+        *self.log.lock() = Some(folder.join("client.log"));
+        for (name, text) in self.files {
+            let path = folder.join(name);
+            std::fs::write(&path, text)
+                .map_err(|error| Error::Failed(format!("{}: {error}", path.display())))?;
+            *self.folder.lock() = folder.to_owned();
+        }
+        Ok(())
+    }
+
+    /// Gives the container of the clients, if they have one, its place in the run that has begun.
+    pub fn place(&self, folder: &Path, env: &dyn testbed::Environment) {
+        if let Some(container) = self.container.lock().as_mut() {
+            container.visible.retain(|path| *path != container.folder);
+            container.visible.push(folder.to_owned());
+            container.folder = folder.to_owned();
+            container.hosts = placed::hosts(env);
+            container.workdir = self.folder.lock().clone();
+        }
+    }
+
+    /// Why the history proves nothing, in sentences; nothing if all answers were understood.
+    pub fn misunderstood(&self) -> Vec<String> {
+        let mut why = Vec::new();
+        let (count, shown) = &*self.record.misunderstood.lock();
+        if *count > 0 {
+            let shown = shown.join("; ");
+            why.push(format!(
+                "{count} lines of the client program could not be understood: {shown}"
+            ));
+        }
+        let fruitless = self.record.fruitless.load(Ordering::Relaxed);
+        if fruitless >= FRUITLESS && self.record.answers.load(Ordering::Relaxed) == 0 {
+            let log = self
+                .log
+                .lock()
+                .as_ref()
+                .map(|log| format!("; its errors are in {}", log.display()));
+            why.push(format!(
+                "the client program was started {fruitless} times and never answered: does it flush its output after \
+                 each line?{}",
+                log.unwrap_or_default()
+            ));
+        }
+        why
+    }
+
+    pub(super) fn take(&self) -> Result<Seat> {
+        let mut idle = self.idle.lock();
+        idle.retain(|seat| !seat.process.has_ended());
+        if let Some(seat) = idle.pop() {
+            return Ok(seat);
+        }
+        let process = Arc::new(self.start()?);
+        let seat = || Seat {
+            number: self.seats.fetch_add(1, Ordering::Relaxed),
+            process: Arc::clone(&process),
+        };
+        idle.extend((1..self.parallel).map(|_| seat()));
+        Ok(seat())
+    }
+
+    /// Gives up a process that does not answer, and has the next one start at once.
+    pub(super) fn replace(&self, seat: Seat) {
+        seat.process.end();
+        drop(seat);
+        if self.record.answers.load(Ordering::Relaxed) == 0 {
+            self.record.fruitless.fetch_add(1, Ordering::Relaxed);
+        }
+        if let Ok(spare) = self.take() {
+            self.idle.lock().push(spare);
+        }
+    }
+
+    fn start(&self) -> Result<Running> {
+        if self.record.running.load(Ordering::Relaxed) >= MOST_PROCESSES {
+            let problem = format!("{MOST_PROCESSES} client processes are busy");
+            return Err(Error::Failed(problem));
+        }
+        let program = self.command.first().cloned().unwrap_or_default();
+        let wrong =
+            |error: std::io::Error| Error::Failed(format!("client program {program}: {error}"));
+        let errors = match &*self.log.lock() {
+            Some(log) => OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(log)
+                .map_err(wrong)?
+                .into(),
+            None => Stdio::null(),
+        };
+        let words = self.command.iter();
+        let mut command = words
+            .map(|word| word.replace(SHARED, &self.shared.lock()))
+            .collect();
+        if let Some(container) = self.container.lock().as_ref() {
+            command = container
+                .command(&container::own_program(), command)
+                .map_err(wrong)?;
+        }
+        // Whatever ends this program ends that one too: its input closes, and the kernel kills it.
+        let child = Command::new("setpriv")
+            .args(["--pdeathsig", "KILL", "--"])
+            .args(command)
+            .current_dir(self.folder.lock().as_path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(errors)
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(wrong)?;
+        Running::new(child, &self.record).map_err(wrong)
+    }
+}

@@ -1,0 +1,173 @@
+//! One process of a client program: requests go in, and each answer comes to who waits for it.
+
+use crate::request::Failure;
+use parking_lot::Mutex;
+use serde_json::Value as Json;
+use std::collections::{HashMap, HashSet};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// Of an answer, and of those that are shown.
+const LINE_BYTES: u64 = 16 << 20;
+const SHOWN: usize = 5;
+const SHOWN_BYTES: usize = 200;
+
+/// An answer, or why the line is none.
+pub(super) type ProgramAnswer = Result<Json, String>;
+
+pub(super) struct Running {
+    /// Killed when it is dropped.
+    child: Mutex<Child>,
+    input: tokio::sync::Mutex<ChildStdin>,
+    inbox: Arc<Mutex<Inbox>>,
+}
+
+/// Who waits for an answer of one process.
+struct Inbox {
+    /// When the program was started, or said something last.
+    heard: Instant,
+    waiting: HashMap<u64, oneshot::Sender<ProgramAnswer>>,
+    /// Requests whose answer nobody waits for any more.
+    given_up: HashSet<u64>,
+    ended: bool,
+}
+
+/// What has to be known of the answers when the run is judged.
+#[derive(Default)]
+pub(super) struct Record {
+    pub answers: AtomicU64,
+    /// Processes that run.
+    pub running: AtomicUsize,
+    /// Processes that were given up before there was any answer.
+    pub fruitless: AtomicU64,
+    pub misunderstood: Mutex<(u64, Vec<String>)>,
+}
+
+impl Record {
+    pub fn misunderstood(&self, what: String) {
+        let (count, shown) = &mut *self.misunderstood.lock();
+        *count += 1;
+        if shown.len() < SHOWN {
+            shown.push(text::shown::short(&what, SHOWN_BYTES).into_owned());
+        }
+    }
+}
+
+impl Running {
+    /// Of a child whose input and output are pipes.
+    pub fn new(mut child: Child, record: &Arc<Record>) -> io::Result<Self> {
+        let pipes = child.stdin.take().zip(child.stdout.take());
+        let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+        let inbox = Arc::new(Mutex::new(Inbox {
+            heard: Instant::now(),
+            waiting: HashMap::new(),
+            given_up: HashSet::new(),
+            ended: false,
+        }));
+        record.running.fetch_add(1, Ordering::Relaxed);
+        tokio::spawn(listen(output, inbox.clone(), record.clone()));
+        Ok(Self {
+            child: child.into(),
+            input: input.into(),
+            inbox,
+        })
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.inbox.lock().ended
+    }
+
+    pub fn silent_for(&self) -> Duration {
+        self.inbox.lock().heard.elapsed()
+    }
+
+    pub fn end(&self) {
+        self.inbox.lock().ended = true;
+        // It may have ended by itself.
+        let _ = self.child.lock().start_kill();
+    }
+
+    /// Sends a request and waits for its answer; nothing if there was none in time.
+    pub async fn ask(
+        &self,
+        id: u64,
+        request: &str,
+        limit: Duration,
+    ) -> Result<Option<ProgramAnswer>, Failure> {
+        let (sender, answer) = oneshot::channel();
+        self.inbox.lock().waiting.insert(id, sender);
+        let writing = async { self.input.lock().await.write_all(request.as_bytes()).await };
+        let failure = match timeout(limit, writing).await {
+            Err(_) => {
+                // It does not read. Half a line may stand there, so nobody else can be served either.
+                self.end();
+                Failure::indefinite("client: the program does not read its requests")
+            }
+            // A line without its end is no request.
+            Ok(Err(_)) => Failure::definite("client: the program has ended"),
+            Ok(Ok(())) if self.has_ended() => Failure::indefinite("client: the program has ended"),
+            Ok(Ok(())) => match timeout(limit, answer).await {
+                Ok(Ok(answer)) => return Ok(Some(answer)),
+                Ok(Err(_)) => Failure::indefinite("client: the program ended before it answered"),
+                Err(_) => {
+                    let mut inbox = self.inbox.lock();
+                    inbox.given_up.insert(id);
+                    inbox.waiting.remove(&id);
+                    return Ok(None);
+                }
+            },
+        };
+        self.inbox.lock().waiting.remove(&id);
+        Err(failure)
+    }
+}
+
+/// Hands each answer to whom it is for, until the program ends.
+async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, record: Arc<Record>) {
+    let mut output = BufReader::new(output).take(LINE_BYTES);
+    let mut line = Vec::new();
+    while let Ok(1..) = output.read_until(b'\n', &mut line).await {
+        let said = String::from_utf8_lossy(&line);
+        let answer = serde_json::from_str(said.trim()).unwrap_or_default();
+        inbox.lock().deliver(said.trim(), answer, &record);
+        line.clear();
+        output.set_limit(LINE_BYTES);
+    }
+    record.running.fetch_sub(1, Ordering::Relaxed);
+    let mut inbox = inbox.lock();
+    inbox.ended = true;
+    inbox.waiting.clear();
+}
+
+impl Inbox {
+    fn deliver(&mut self, said: &str, answer: Json, record: &Record) {
+        self.heard = Instant::now();
+        let wrong = |why: &str| record.misunderstood(format!("{said} ({why})"));
+        if let Some(id) = answer["id"].as_u64() {
+            if let Some(waiting) = self.waiting.remove(&id) {
+                record.answers.fetch_add(1, Ordering::Relaxed);
+                // Who has given up in this moment finds it late, as it is.
+                let _ = waiting.send(Ok(answer));
+            } else if !self.given_up.remove(&id) {
+                wrong("nothing with this `id` was asked, or it was answered before");
+            }
+        } else if !said.is_empty() {
+            wrong("expected an object with the `id` of a request");
+            // It can only be meant for the one who waits.
+            if self.waiting.len() == 1
+                && let Some((_, waiting)) = self.waiting.drain().next()
+            {
+                let said = text::shown::short(said, SHOWN_BYTES);
+                let _ = waiting.send(Err(format!(
+                    "an answer that is no JSON with an `id`: {said}"
+                )));
+            }
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! What strata's servers say of themselves, in the words that all systems share.
+
+use super::Strata;
+use crate::{Error, Monitor, Result, ServerStatus};
+use async_trait::async_trait;
+use futures::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use strata::api::Status;
+use testbed::NodeId;
+
+/// One answer to `/status` while waiting for a cluster.
+const STATUS_LIMIT: Duration = Duration::from_millis(500);
+
+/// What a server says of each of its shards, or why it says nothing.
+type Shown = std::result::Result<Vec<ServerStatus>, String>;
+
+impl Strata {
+    pub(super) async fn survey(&self) -> Result<Vec<(NodeId, Shown)>> {
+        let env = self.env()?;
+        let asking = env.nodes().iter().map(|node| async {
+            Ok((
+                node.id().clone(),
+                self.shown(node.id(), STATUS_LIMIT).await?,
+            ))
+        });
+        join_all(asking).await.into_iter().collect()
+    }
+
+    /// An error if there is no such node.
+    async fn shown(&self, id: &NodeId, limit: Duration) -> Result<Shown> {
+        let (url, env) = (self.url(id, "/status")?, self.env()?);
+        let nodes = (1..).zip(env.nodes());
+        let names = BTreeMap::from_iter(nodes.map(|(i, node)| (format!("n{i}"), node.id())));
+        let take_in = |(shard, status): (usize, Status)| {
+            self.shards.note_archived(shard, status.archive.snapshot);
+            translate(status, &names)
+        };
+        let shards = fetch(&self.http, &url, limit).await;
+        Ok(shards.map(|shards| shards.into_iter().enumerate().map(take_in).collect()))
+    }
+}
+
+/// The status of each shard.
+async fn fetch(
+    http: &reqwest::Client,
+    url: &str,
+    limit: Duration,
+) -> std::result::Result<Vec<Status>, String> {
+    let answer = async {
+        let response = http.get(url).timeout(limit).send().await?;
+        response.error_for_status()?.bytes().await
+    };
+    let body = answer.await.map_err(|error| match error.is_timeout() {
+        true => format!("no answer within {limit:?}"),
+        false => crate::request::root(&error),
+    })?;
+    let status: Status = serde_json::from_slice(&body)
+        .map_err(|error| format!("answer is not a status: {error}"))?;
+    Ok(match status.shards.is_empty() {
+        true => vec![status],
+        false => status.shards,
+    })
+}
+
+pub(super) fn of_shard(shown: &Shown, shard: usize) -> std::result::Result<&ServerStatus, String> {
+    let status = shown.as_ref()?.get(shard);
+    status.ok_or_else(|| format!("it says nothing of shard {shard}"))
+}
+
+#[async_trait]
+impl Monitor for Strata {
+    async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
+        let shown = self.shown(id, limit).await?;
+        if let Err(error) = &shown {
+            return Err(self.processes.no_status(id, error).await);
+        }
+        let status = of_shard(&shown, self.shards.in_use());
+        let mut status = status.map_err(Error::Failed)?.clone();
+        if self.shards.count > 1 && self.settings.lock().archive().is_some() {
+            status.archive_lag_ms = self.shards.archive_lag_ms(strata::server::now_ms());
+        }
+        let restore = self.deployment.lock().restores.took_ms(id);
+        status
+            .recovery_ms
+            .extend(restore.map(|ms| ("restore".to_owned(), ms)));
+        Ok(status)
+    }
+
+    async fn applied(&self, id: &NodeId, limit: Duration) -> Result<Vec<u64>> {
+        let shards = self.shown(id, limit).await?.map_err(Error::Failed)?;
+        Ok(shards.iter().filter_map(|shard| shard.applied).collect())
+    }
+
+    fn tells_log_start(&self) -> bool {
+        true
+    }
+}
+
+fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus {
+    // What the log asked for was loaded while it was applied, and counts there.
+    let loaded_bytes = match status.recovery.loads_later {
+        true => 0,
+        false => status.recovery.loaded_bytes,
+    };
+    let node = |server: String| names.get(&server).map_or(server, ToString::to_string);
+    let counts = [
+        ("checkpoint_index", status.recovery.checkpoint_index),
+        ("replayed_entries", status.recovery.replayed_entries),
+        ("loaded_bytes", loaded_bytes),
+        ("torn_bytes", status.recovery.torn_bytes),
+    ];
+    // Only who archives knows how far that is.
+    let archives = ["opening", "archiving", "failing", "stopped"];
+    let archives = archives.contains(&status.archive.state.as_str());
+    ServerStatus {
+        role: match status.role.as_str() {
+            "pre-candidate" => "candidate".into(),
+            _ => status.role,
+        },
+        term: status.term,
+        leader: status.leader.map(node),
+        commit: Some(status.commit),
+        applied: Some(status.applied),
+        first_index: Some(status.first_index),
+        last_index: Some(status.last_index),
+        checkpoint_index: Some(status.checkpoint.index),
+        snapshots_installed: Some(status.install.installed),
+        snapshots_installed_total: Some(status.install.installed_total),
+        snapshots_installed_delta: status.install.installed_delta,
+        snapshot_bytes_received: status.install.bytes_received,
+        snapshot_last_bytes: status.install.last_bytes,
+        snapshot_last_full_bytes: status.install.last_full_bytes,
+        snapshot_last_base: status.install.last_base,
+        snapshot_bytes_sent: status.install.bytes_sent,
+        snapshot_bytes_resent: status.install.bytes_resent,
+        checkpoint_chain: status.checkpoint.chain.len() as u64,
+        checkpoint_chain_bytes: status.checkpoint.chain_bytes,
+        checkpoint_last_ms: status.checkpoint.last_duration_ms,
+        checkpoints_written: Some(status.checkpoint.written),
+        checkpoint_bytes_written: status.checkpoint.bytes_written,
+        checkpoint_bytes_changed: status.checkpoint.bytes_changed,
+        checkpoint_longest_pause_us: status.checkpoint.longest_pause_us,
+        voters: status.members.voters.into_iter().map(node).collect(),
+        learners: status.members.learners.into_iter().map(node).collect(),
+        recovery_ms: status.recovery.phases_ms,
+        recovery_counts: counts.map(|(name, count)| (name.to_owned(), count)).into(),
+        archive_index: archives.then_some(status.archive.index),
+        archive_lag_ms: archives.then_some(status.archive.lag_ms),
+        uptime_ms: status.uptime_ms,
+    }
+}
+
+/// What keeps the cluster from serving, by node; nothing when every server follows one leader that has
+/// committed an entry.
+pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option<String> {
+    let mut leader: Option<(&NodeId, &str)> = None;
+    for (node, answer) in answers {
+        let status = match of_shard(answer, shard) {
+            Ok(status) => status,
+            Err(error) => return Some(format!("{node}: {error}")),
+        };
+        match (status.leader.as_deref(), leader) {
+            (None, _) => return Some(format!("{node} is {} and knows no leader", status.role)),
+            (Some(one), Some((other, another))) if one != another => {
+                return Some(format!("{node} follows {one}, {other} follows {another}"));
+            }
+            (Some(one), _) => leader = Some((node, one)),
+        }
+    }
+    let (_, leader) = leader?;
+    let status = answers
+        .iter()
+        .find(|(node, _)| node.as_str() == leader)
+        .and_then(|(_, answer)| of_shard(answer, shard).ok());
+    match status {
+        Some(status) if status.role != "leader" => {
+            Some(format!("{leader} is followed but is {}", status.role))
+        }
+        Some(status) if status.commit == Some(0) => {
+            Some(format!("{leader} leads but has committed nothing"))
+        }
+        Some(_) => None,
+        None => Some(format!("all follow {leader}, which is no node")),
+    }
+}
