@@ -1,6 +1,9 @@
-//! What lies in the folder of all runs: one walk for everything that looks for something there.
+//! What lies in the folder of all runs: one walk for everything that looks for something there, and what campaigns
+//! remove of their runs.
 
 use crate::exit::{At as _, Result};
+use results::hold::Hold;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Runs lie at most so deep: those of a suite have five folders above them.
@@ -61,9 +64,9 @@ pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>>
     })
 }
 
-pub(crate) fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder)? {
+    for entry in fs::read_dir(folder)? {
         let entry = entry?;
         // The type is that of a link itself.
         if entry.file_type()?.is_dir() {
@@ -72,6 +75,35 @@ pub(crate) fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     }
     found.sort();
     Ok(found)
+}
+
+/// Removes the servers' data from the folder of a run: that of hundreds would fill the disk. Their logs stay, and all else by
+/// which the run is judged and repeated.
+pub fn remove_data(run: &Path) -> Result<()> {
+    let nodes = run.join("nodes");
+    if !nodes.is_dir() {
+        return Ok(());
+    }
+    for node in folders_in(&nodes).harness_at(&nodes)? {
+        for data in folders_in(&node).harness_at(&node)? {
+            fs::remove_dir_all(&data).harness_at(&data)?;
+        }
+    }
+    Ok(())
+}
+
+/// The same of runs below a folder that were killed or could not be made.
+pub fn remove_data_of_unfinished(folder: &Path) -> Result<()> {
+    for found in folders(folder) {
+        if let (run, Contents::Run) = found?
+            && !run.join("results.json").exists()
+            && let Some(_hold) = Hold::take(&run).harness_at(&run)?
+            && nemesis::heal(&run)?.is_clean()
+        {
+            remove_data(&run)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
     }
     let checked = kept::base(&folder, args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
-        crate::spec::repeat::tell_differences(&folder.spec(), &checked);
+        checked.tell_differences(&folder.spec());
         let mut attempts = kept::attempts(folder.path())?;
         let search = Search {
             base: checked.spec.clone(),

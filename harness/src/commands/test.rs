@@ -153,7 +153,7 @@ pub fn run(args: &Test) -> Result<u8> {
         check(&spec).map_err(|failure| args.placed(failure, |spec| check(spec).map(drop)))?;
     let tell_differences = || {
         if let Some(path) = &args.spec {
-            crate::spec::repeat::tell_differences(path, &checked);
+            checked.tell_differences(path);
         }
     };
     if args.plan {

@@ -43,35 +43,6 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
     Ok(true)
 }
 
-/// Removes the servers' data from the folder of a run: that of hundreds would fill the disk. Their logs stay, and all else by
-/// which the run is judged and repeated.
-pub fn remove_data(run: &Path) -> Result<()> {
-    let nodes = run.join("nodes");
-    if !nodes.is_dir() {
-        return Ok(());
-    }
-    for node in folders_in(&nodes).harness_at(&nodes)? {
-        for data in folders_in(&node).harness_at(&node)? {
-            fs::remove_dir_all(&data).harness_at(&data)?;
-        }
-    }
-    Ok(())
-}
-
-/// The same of runs below a folder that were killed or could not be made.
-pub fn remove_data_of_unfinished(folder: &Path) -> Result<()> {
-    for found in folders(folder) {
-        if let (run, Contents::Run) = found?
-            && !run.join("results.json").exists()
-            && let Some(_hold) = Hold::take(&run).harness_at(&run)?
-            && nemesis::heal(&run)?.is_clean()
-        {
-            remove_data(&run)?;
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

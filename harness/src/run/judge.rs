@@ -2,7 +2,7 @@
 //!
 //! Works on a run folder alone, so `analyze` and `report` do the same as the end of a run.
 
-use super::evidence;
+use super::server_checks;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::Spec;
@@ -66,7 +66,7 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
         verdicts.insert("history".into(), cut);
     }
     let probes = folder.read_probes()?.items;
-    verdicts.extend(evidence::judge(
+    verdicts.extend(server_checks::judge(
         &folder,
         &stored.run,
         &history,

@@ -53,9 +53,7 @@ pub fn all(name: &str, inventory: Option<&Path>, note: &dyn Fn(&str)) -> Result<
 
 /// `shakedown-agent` beside this program.
 fn agent() -> Result<PathBuf> {
-    let program = std::env::current_exe()
-        .map_err(|error| Failure::harness(format!("own program: {error}")))?;
-    let agent = program.with_file_name("shakedown-agent");
+    let agent = super::program::beside("shakedown-agent")?;
     match agent.is_file() {
         true => Ok(agent),
         false => Err(Failure::usage(format!(

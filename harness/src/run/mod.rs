@@ -4,18 +4,21 @@
 //! judged later with `shakedown analyze`.
 
 pub(crate) mod background;
-mod evidence;
+mod checked;
 mod faults;
 pub mod judge;
 mod load;
 pub mod machine;
 pub mod machines;
 pub mod online;
+mod plan;
 pub mod prefill;
 pub mod prepare;
 pub mod program;
 pub mod ready;
+mod record;
 mod replicas;
+mod server_checks;
 mod server_load;
 pub mod session;
 mod upgrade;
@@ -80,7 +83,7 @@ pub async fn test(
             interrupt,
         )
         .await?;
-        remarks.extend(evidence::last_look(prepared, folder, stored.marks.end).await?);
+        remarks.extend(server_checks::last_look(prepared, folder, stored.marks.end).await?);
         Ok::<_, Failure>(remarks)
     };
     let recorded = recording.await;

@@ -1,11 +1,13 @@
 //! What the servers run: a figure, or a verdict, without its program says nothing.
 
 use crate::exit::{Failure, Result};
+use crate::spec::Spec;
 use results::Program;
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+use systems::System;
 use testbed::content;
 
 /// For a program to say what it was built of, which takes no time.
@@ -58,6 +60,48 @@ pub fn sources(path: &Path) -> Option<String> {
     let hash = said.trim();
     let is_hash = hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit());
     is_hash.then(|| hash.to_owned())
+}
+
+/// The server program.
+#[derive(Clone)]
+pub(super) enum Binary {
+    /// `shakedown` itself: it has strata in it.
+    Carried,
+    /// `strata` beside `shakedown`, which is what other machines are given: a tenth of the size.
+    Beside(PathBuf),
+    /// What was asked for.
+    Named(PathBuf),
+}
+
+impl Binary {
+    /// None: this program.
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Binary::Carried => None,
+            Binary::Beside(path) | Binary::Named(path) => Some(path),
+        }
+    }
+
+    /// What the servers run, if the system has any.
+    pub fn program(&self, spec: &Spec, system: &dyn System) -> Result<Option<Program>> {
+        let described = systems::registry::described(&spec.system)?;
+        let mut program = match self.path().or(system.program()) {
+            _ if system.servers().is_none() => return Ok(None),
+            None => return Ok(described.is_none().then(carried)),
+            Some(path) => identify(path)?,
+        };
+        if let Some(image) = described.and_then(|store| store.image_name()) {
+            (program.path, program.bytes) = (image.to_owned(), 0);
+        }
+        Ok(Some(program))
+    }
+}
+
+/// The place of another program of ours, beside this one.
+pub(super) fn beside(name: &str) -> Result<PathBuf> {
+    let program = std::env::current_exe()
+        .map_err(|error| Failure::harness(format!("own program: {error}")))?;
+    Ok(program.with_file_name(name))
 }
 
 #[cfg(test)]

@@ -2,10 +2,11 @@
 
 use super::stored::Stored;
 use super::{Span, Spec};
-use crate::run::prepare::Checked;
 use nemesis::Plan;
+use results::Program;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use systems::System;
 use systems::registry;
 
 /// See the module.
@@ -115,8 +116,13 @@ impl Repeat {
     }
 
     /// What is not as it was in the run, one sentence each. Nothing if another system was asked for.
-    pub fn differences(self, now: &Checked) -> Vec<String> {
-        if now.spec.system != self.spec.system {
+    pub fn differences(
+        self,
+        spec: &Spec,
+        system: &dyn System,
+        program: Option<Program>,
+    ) -> Vec<String> {
+        if spec.system != self.spec.system {
             return Vec::new();
         }
         let (mut notes, run) = (self.notes, self.stored.run);
@@ -130,15 +136,15 @@ impl Repeat {
             &run.version,
             env!("CARGO_PKG_VERSION"),
         );
-        if let (Some(was), Ok(Some(is))) = (&run.program, now.program()) {
+        if let (Some(was), Some(is)) = (&run.program, program) {
             compare(&format!("the hash of {}", is.path), was.short(), is.short());
         }
-        for (name, is) in now.system.versions() {
+        for (name, is) in system.versions() {
             if let Some((_, was)) = run.machine.iter().find(|(known, _)| *known == name) {
                 compare(&format!("the {name}"), was, &is);
             }
         }
-        if let Ok(Some(description)) = registry::described(&now.spec.system) {
+        if let Ok(Some(description)) = registry::described(&spec.system) {
             let clients = description
                 .files
                 .iter()
@@ -151,17 +157,5 @@ impl Repeat {
             }
         }
         notes
-    }
-}
-
-/// If the file at `path` is the spec of a run, says what is different now.
-pub fn tell_differences(path: &Path, now: &Checked) {
-    let text = path.is_file().then(|| super::settings(path).ok()).flatten();
-    let repeat = text.and_then(|text| Repeat::of(&text, path));
-    for difference in repeat
-        .into_iter()
-        .flat_map(|repeat| repeat.differences(now))
-    {
-        eprintln!("repeat: {}", text::shown::lines(&difference));
     }
 }

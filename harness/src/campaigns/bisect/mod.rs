@@ -7,9 +7,9 @@ pub mod versions;
 
 use super::shrink::search::invalid_checks;
 use crate::exit::{At as _, Result};
-use crate::gc::removal::remove_data;
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
+use crate::run_store::remove_data;
 use belief::Belief;
 use checker::Validity;
 use nix::sys::signal::{Signal, killpg};

@@ -7,9 +7,9 @@
 use super::{alike, subject};
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
-use crate::gc::removal::remove_data;
 use crate::run::prepare::{self, Checked};
 use crate::run::session::Session;
+use crate::run_store::remove_data;
 use crate::spec::Spec;
 use checker::Validity;
 use results::Program;

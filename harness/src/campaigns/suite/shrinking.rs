@@ -73,7 +73,7 @@ pub async fn shrink(
 pub fn forget_candidates(night: &Path) -> Result<()> {
     let folder = night.with_file_name(CANDIDATES);
     if folder.exists() {
-        crate::gc::removal::remove_data_of_unfinished(&folder)?;
+        crate::run_store::remove_data_of_unfinished(&folder)?;
         std::fs::remove_dir_all(&folder).harness_at(&folder)?;
     }
     Ok(())

@@ -31,7 +31,7 @@ pub use gates::{Gate, overall, overall_reason};
 pub use latency::Latency;
 pub(crate) use latency::{completions, successes};
 pub use milestones::{Milestone, Moment};
-pub(crate) use observed::{Observed, Step};
+pub(crate) use observed::{Observed, RecoveryStep};
 pub use onset::Onset;
 pub use quantiles::{Distribution, Quantiles};
 pub use returns::{By, Return};

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 /// What a distribution over faults is of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum RecoveryStep {
     FirstSuccess,
     FirstSuccessKept,
     FirstSuccessNew,
@@ -34,9 +34,9 @@ pub(crate) struct Observed<'a> {
 
 impl Observed<'_> {
     /// `None`: the fault has no such step, or nobody looked.
-    pub fn reading(&self, fault: &FaultSummary, step: Step) -> Option<Reading> {
+    pub fn reading(&self, fault: &FaultSummary, step: RecoveryStep) -> Option<Reading> {
         let rto = fault.rto.as_ref()?;
-        if step != Step::Rejoin && !rto.due {
+        if step != RecoveryStep::Rejoin && !rto.due {
             return None;
         }
         let served = |came: Option<f64>, name: &str| {
@@ -49,15 +49,19 @@ impl Observed<'_> {
             came.map(Reading::Exactly).or_else(longer)
         };
         match step {
-            Step::FirstSuccess => served(rto.first_success_ms, "first_success"),
-            Step::FirstSuccessKept => served(rto.first_success_kept_ms, "first_success_kept"),
-            Step::FirstSuccessNew => served(rto.first_success_new_ms, "first_success_new"),
-            Step::FirstWrite => served(rto.first_write_ms, "first_write"),
-            Step::Detect => came(rto.detect_ms, &|| self.unnoticed(fault, rto)),
-            Step::Elect => came(rto.elect_ms, &|| without_leader(rto)),
-            Step::Steady => came(rto.steady_ms, &|| self.unsteady(fault, rto)),
-            Step::Rejoin if rto.rejoin_reason.as_deref() == Some(super::rejoin::UNTOLD) => None,
-            Step::Rejoin => came(rto.rejoin_ms, &|| self.away(fault)),
+            RecoveryStep::FirstSuccess => served(rto.first_success_ms, "first_success"),
+            RecoveryStep::FirstSuccessKept => {
+                served(rto.first_success_kept_ms, "first_success_kept")
+            }
+            RecoveryStep::FirstSuccessNew => served(rto.first_success_new_ms, "first_success_new"),
+            RecoveryStep::FirstWrite => served(rto.first_write_ms, "first_write"),
+            RecoveryStep::Detect => came(rto.detect_ms, &|| self.unnoticed(fault, rto)),
+            RecoveryStep::Elect => came(rto.elect_ms, &|| without_leader(rto)),
+            RecoveryStep::Steady => came(rto.steady_ms, &|| self.unsteady(fault, rto)),
+            RecoveryStep::Rejoin if rto.rejoin_reason.as_deref() == Some(super::rejoin::UNTOLD) => {
+                None
+            }
+            RecoveryStep::Rejoin => came(rto.rejoin_ms, &|| self.away(fault)),
         }
     }
 
@@ -76,7 +80,7 @@ impl Observed<'_> {
         let load = super::ms(self.marks.load_end) - fault.effective_ms?;
         let last = load.min(rto.window_ms) - super::ms(self.method.hold);
         // It begins no earlier than service.
-        let served = self.reading(fault, Step::FirstSuccess);
+        let served = self.reading(fault, RecoveryStep::FirstSuccess);
         Some(served.map_or(last, |served| last.max(served.known())))
     }
 

@@ -3,7 +3,7 @@
 use super::faults::{FaultLife, FaultSummary};
 use super::latency::connection_name;
 use super::milestones::{Milestone, milestones};
-use super::observed::{Observed, Step};
+use super::observed::{Observed, RecoveryStep};
 use super::quantiles::Distribution;
 use super::rejoin::{self, Rejoin};
 use super::restoration::{Class, Restoration, Watch, reconnect};
@@ -275,7 +275,7 @@ pub(super) fn report(observed: &Observed<'_>) -> RtoReport {
 }
 
 fn distributions(observed: &Observed<'_>, faults: &[(&FaultSummary, &Rto)]) -> KindRto {
-    let over = |step: Step| {
+    let over = |step: RecoveryStep| {
         let readings = faults
             .iter()
             .filter_map(|(fault, _)| observed.reading(fault, step));
@@ -283,14 +283,14 @@ fn distributions(observed: &Observed<'_>, faults: &[(&FaultSummary, &Rto)]) -> K
     };
     KindRto {
         effective: faults.len() as u64,
-        first_success: over(Step::FirstSuccess),
-        first_success_kept: over(Step::FirstSuccessKept),
-        first_success_new: over(Step::FirstSuccessNew),
-        first_write: over(Step::FirstWrite),
-        detect: over(Step::Detect),
-        elect: over(Step::Elect),
-        steady: over(Step::Steady),
-        rejoin: over(Step::Rejoin),
+        first_success: over(RecoveryStep::FirstSuccess),
+        first_success_kept: over(RecoveryStep::FirstSuccessKept),
+        first_success_new: over(RecoveryStep::FirstSuccessNew),
+        first_write: over(RecoveryStep::FirstWrite),
+        detect: over(RecoveryStep::Detect),
+        elect: over(RecoveryStep::Elect),
+        steady: over(RecoveryStep::Steady),
+        rejoin: over(RecoveryStep::Rejoin),
         censored: faults
             .iter()
             .filter(|(_, rto)| rto.due && rto.is_open())

@@ -2,7 +2,7 @@
 
 use super::known::{known_as, longer};
 use crate::amounts::{count, duration, optional, ratio};
-use crate::analysis::measure::{By, FaultSummary, KindRto, Results, Step};
+use crate::analysis::measure::{By, FaultSummary, KindRto, RecoveryStep, Results};
 use crate::analysis::statistics::censored::Reading;
 use crate::records::recorded::LedgerFigures;
 use crate::report::document::{Block, Rows, Section, Table, Text, explained, heading, link};
@@ -113,12 +113,12 @@ pub fn fault_by_fault(results: &Results) -> Table {
             ms => results.restored(ms),
         }
     };
-    let later = |fault: &FaultSummary, step: Step| -> Text {
+    let later = |fault: &FaultSummary, step: RecoveryStep| -> Text {
         let Some(rto) = &fault.rto else {
             return "".into();
         };
         let (ended, reason) = match step {
-            Step::Steady => (optional(rto.steady_ms), &rto.steady_reason),
+            RecoveryStep::Steady => (optional(rto.steady_ms), &rto.steady_reason),
             _ => (results.sampled(rto.rejoin_ms), &rto.rejoin_reason),
         };
         let said = match results.observed().reading(fault, step) {
@@ -154,8 +154,8 @@ pub fn fault_by_fault(results: &Results) -> Table {
             seen(fault.rto.as_ref().and_then(|rto| rto.elect_ms))
         })
         .wide(false)
-        .number("steady", |fault| later(fault, Step::Steady))
-        .number("caught up", |fault| later(fault, Step::Rejoin))
+        .number("steady", |fault| later(fault, RecoveryStep::Steady))
+        .number("caught up", |fault| later(fault, RecoveryStep::Rejoin))
         .text("by", |fault| {
             let ways = fault.returns.iter().map(|way| match way.ratio {
                 Some(part) if way.by == By::Delta => format!("delta {}", ratio(Some(part))),

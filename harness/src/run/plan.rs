@@ -1,0 +1,50 @@
+//! The seed of a run, and its plan of faults.
+
+use crate::exit::{Failure, Result};
+use crate::spec::Spec;
+use nemesis::schedule::Schedule;
+use nemesis::{Kind, Plan};
+use std::time::Duration;
+
+/// The plan of faults: the spec's own, or that of the seed. One that can't be followed is refused.
+pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
+    if !spec.schedule.is_empty() {
+        let mut plan = Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule);
+        plan.check()
+            .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
+        plan.normalize();
+        return Ok(plan);
+    }
+    let stretch = spec.stretch.unwrap_or(1).max(1);
+    let schedule = Schedule::new(spec.nodes, spec.time.0 / stretch, kinds);
+    let mut plan = schedule.plan(seed).map_err(|error| match stretch {
+        1 => Failure::usage(format!("nemesis: {error}")),
+        _ => Failure::usage(format!(
+            "nemesis: with the time divided by the stretch of {stretch}, {error}"
+        )),
+    })?;
+    plan.duration_ms = spec.time.0.as_millis() as u64;
+    for fault in &mut plan.faults {
+        for ms in [
+            &mut fault.start_ms,
+            &mut fault.duration_ms,
+            &mut fault.pause_ms,
+        ] {
+            *ms *= u64::from(stretch);
+        }
+    }
+    if spec.upgrade_once {
+        plan.upgrade_once();
+    }
+    plan.overlap(spec.overlap.unwrap_or(1));
+    Ok(plan)
+}
+
+/// A seed for a run that names none.
+pub fn fresh_seed() -> u64 {
+    let time = std::time::SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or(Duration::ZERO);
+    // Short enough to be typed again.
+    workloads::seed::derive(time.as_nanos() as u64, "seed") % 1_000_000_000
+}

@@ -1,0 +1,118 @@
+//! What is written down of a run before it begins.
+
+use super::prepare::Prepared;
+use super::program::{self, Binary};
+use super::{machine, server_checks, upgrade, workload};
+use crate::exit::Result;
+use crate::spec::Spec;
+use crate::spec::stored::{BOOTS, SOURCES, Stored};
+use nemesis::{Kind, Plan};
+use results::{Folder, Marks, Method, Run};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use testbed::NodeId;
+
+impl Prepared {
+    /// What goes into `spec.yaml`.
+    pub fn stored(&self, folder: &Folder) -> Result<Stored> {
+        let spec = Spec {
+            seed: Some(self.seed),
+            ..self.spec.clone()
+        };
+        let checkers = workload::checkers(&spec.workloads)?;
+        let expected_checks = checkers
+            .iter()
+            .map(|checker| checker.name())
+            .chain(self.environment.iter().flat_map(|_| server_checks::CHECKS))
+            .map(str::to_owned)
+            .collect();
+        let mut host = BTreeMap::new();
+        if let Some(environment) = &self.environment {
+            let boots = BTreeSet::from_iter(environment.boots());
+            host = BTreeMap::from([
+                ("environment".to_owned(), environment.name().to_owned()),
+                ("chosen because".to_owned(), self.choice.why.clone()),
+                (BOOTS.to_owned(), Vec::from_iter(boots).join(" ")),
+            ]);
+            let sources = self.binary.path().and_then(program::sources);
+            host.extend(sources.map(|sources| (SOURCES.to_owned(), sources)));
+        }
+        let file = from_anywhere(&folder.spec());
+        let mut repeat = format!("shakedown test {file} --seed {}", self.seed);
+        if let Binary::Named(path) = &self.binary {
+            repeat += &format!(" --binary {}", from_anywhere(path));
+        }
+        let run = Run {
+            name: spec.name.clone(),
+            seed: self.seed,
+            system: self.system.name().to_owned(),
+            workload: spec.workloads.join("+"),
+            nemesis: self.plan.kinds().iter().map(Kind::to_string).collect(),
+            environment: self.environment_name().to_owned(),
+            nodes: self.nodes().iter().map(NodeId::to_string).collect(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            started: jiff::Timestamp::now().to_string(),
+            repeat,
+            program: self.binary.program(&self.spec, self.system.as_ref())?,
+            machine: machine::facts()
+                .into_iter()
+                .chain(self.system.versions())
+                .chain(upgrade::described(self.system.as_ref()))
+                .collect(),
+            not_exercised: left_out(&self.plan, &self.missing),
+            expected_checks,
+            answers_within_s: self
+                .system
+                .servers()
+                .map_or(0.0, |servers| servers.answers_within().as_secs_f64()),
+            late_after_s: self.system.late_after().as_secs_f64(),
+            faults_asked: self.plan.faults.len() as u32,
+            operations_floor: spec.min_ops,
+            clients: spec.clients as u64,
+            unprobed: self.probes.is_none(),
+            ..Run::default()
+        };
+        // Each kind of connection has its own schedule over all nodes; a lane is one of them.
+        let method = Method {
+            probe_interval: spec.probe_every.nanos(),
+            late: self.system.late_after().as_nanos() as u64,
+            sample_interval: spec.status_every.nanos(),
+            ..Method::default()
+        };
+        let argv = std::env::args().collect();
+        Ok(Stored {
+            spec,
+            argv,
+            started_in: std::env::current_dir()
+                .unwrap_or_default()
+                .display()
+                .to_string()
+                .into(),
+            files: Vec::new(),
+            host,
+            run,
+            method,
+            marks: Marks::default(),
+        })
+    }
+}
+
+/// The kinds of fault that a plan does without, in a sentence, and why some of them can't be had.
+fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
+    let planned = plan.kinds();
+    let kinds = Kind::ALL.iter().filter(|kind| !planned.contains(kind));
+    let names: Vec<&str> = kinds.map(|kind| kind.name()).collect();
+    let mut sentences = Vec::new();
+    if !names.is_empty() {
+        let names = names.join(", ");
+        sentences.push(format!("Faults: none of these was planned: {names}."));
+    }
+    sentences.extend(missing.iter().map(|fault| format!("Fault {fault}.")));
+    sentences
+}
+
+/// A path as a word of a command that works in any folder.
+fn from_anywhere(path: &Path) -> String {
+    let whole = std::path::absolute(path).ok();
+    text::shell::quoted(&whole.as_deref().unwrap_or(path).display().to_string())
+}
