@@ -57,11 +57,15 @@ pub fn new_folder(
         .join(command)
         .join(name)
         .join(format!("{stamp}-{seed}"));
-    let path = folder.to_string_lossy();
-    let binary = binary.map(Path::to_string_lossy);
-    let flag = binary.iter().flat_map(|binary| ["--binary", binary]);
-    let resume = shell::command(["shakedown", command, &path].into_iter().chain(flag));
+    let resume = command_line(command, &folder, binary);
     (folder, resume)
+}
+
+/// A command of this program on a file or folder, for a shell.
+pub fn command_line(command: &str, path: &Path, binary: Option<&Path>) -> String {
+    let (path, binary) = (path.to_string_lossy(), binary.map(Path::to_string_lossy));
+    let flag = binary.iter().flat_map(|binary| ["--binary", binary]);
+    shell::command(["shakedown", command, &path].into_iter().chain(flag))
 }
 
 /// Works on a folder until it is dropped; one at a time can.

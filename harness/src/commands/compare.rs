@@ -174,7 +174,7 @@ async fn in_turns(
 ) -> Result<u8> {
     let _held = campaigns::hold(store.path())?;
     store.settle(rounds)?;
-    let resume = shell::command(["shakedown", "compare", &store.path().to_string_lossy()]);
+    let resume = campaigns::command_line("compare", store.path(), None);
     let progress = session.progress();
     for what in &rounds.left_out {
         progress.note(&format!("left out {what}"));

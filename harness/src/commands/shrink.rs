@@ -116,7 +116,7 @@ fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result
             println!("\n{yaml}");
             super::say(format_args!(
                 "repeat: {}",
-                kept::repeat(smallest, args.binary.as_deref())
+                crate::campaigns::command_line("test", smallest, args.binary.as_deref())
             ));
         }
     })

@@ -22,6 +22,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
+use testbed::files::remove_folder;
 use tokio::process::Command;
 use versions::Version;
 
@@ -70,9 +71,9 @@ impl Bisection {
     pub async fn run(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
         fs::create_dir_all(&self.folder).usage_at(&self.folder)?;
         let _hold = super::hold(&self.folder)?;
-        self.remove_clone()?;
+        remove_folder(&self.clone_folder())?;
         let trials = self.search(belief, progress).await;
-        self.remove_clone()?;
+        remove_folder(&self.clone_folder())?;
         trials
     }
 
@@ -99,6 +100,7 @@ impl Bisection {
                 Ok(trial) => {
                     silent[at] = 0;
                     lines.append(&trial)?;
+                    lines.sync()?;
                     trial.count_in(belief);
                     let ended = if trial.failed { "fails" } else { "passes" };
                     trials.push(trial);
@@ -127,14 +129,6 @@ impl Bisection {
 
     fn clone_folder(&self) -> PathBuf {
         self.folder.join(".clone")
-    }
-
-    fn remove_clone(&self) -> Result<()> {
-        let clone = self.clone_folder();
-        if clone.exists() {
-            fs::remove_dir_all(&clone).harness_at(&clone)?;
-        }
-        Ok(())
     }
 
     /// Built the first time.

@@ -38,7 +38,7 @@ pub struct Served {
 /// The records of sweeps and suites, each read once.
 #[derive(Default)]
 pub struct Origins {
-    read: HashMap<PathBuf, Rc<Record>>,
+    read: HashMap<PathBuf, Record>,
 }
 
 enum Record {
@@ -51,63 +51,52 @@ impl Origins {
     pub fn of(&mut self, run: &Path) -> Result<Origin> {
         let run = run.canonicalize()?;
         for above in run.ancestors().skip(1).take(DEPTH) {
-            let record = self.record(above)?;
             let below = run.strip_prefix(above).unwrap_or(&run);
-            let is_it = |recorded: &str| Path::new(recorded) == below;
-            return Ok(match record.as_ref() {
+            return Ok(match self.record(above)? {
                 Record::None => continue,
-                Record::Sweep(sweep) if !served(sweep, &is_it).is_empty() => {
-                    Origin::Cells(served(sweep, &is_it))
-                }
-                Record::Sweep(sweep) => {
-                    let mut repeats = sweep.repeats.iter();
-                    let repeat = repeats.find(|repeat| is_it(&repeat.run));
-                    let cell = repeat.and_then(|repeat| sweep.cell(repeat.cell));
-                    match cell {
-                        Some(cell) => Origin::Cell(cell.scenario.to_string()),
-                        None => Origin::Aside("belong to no cell of their sweep"),
+                Record::Sweep(sweep) => in_sweep(sweep, below),
+                Record::Night(runs) => match runs.iter().find(|made| Path::new(&made.run) == below)
+                {
+                    Some(made) if made.because != Because::Planned => {
+                        Origin::Aside("were made because their seeds had failed before")
                     }
-                }
-                Record::Night(runs) => {
-                    let mut runs = runs.iter();
-                    match runs.find(|made| is_it(&made.run)) {
-                        Some(made) if made.because != Because::Planned => {
-                            Origin::Aside("were made because their seeds had failed before")
-                        }
-                        _ => Origin::Own,
-                    }
-                }
+                    _ => Origin::Own,
+                },
             });
         }
         Ok(Origin::Own)
     }
 
-    fn record(&mut self, folder: &Path) -> Result<Rc<Record>> {
-        if let Some(known) = self.read.get(folder) {
-            return Ok(known.clone());
+    fn record(&mut self, folder: &Path) -> Result<&Record> {
+        if !self.read.contains_key(folder) {
+            let record = match Contents::of(folder) {
+                Contents::Sweep => Store::read(folder).map(|sweep| Record::Sweep(sweep.into())),
+                Contents::Night => Night::at(folder).lines().map(Record::Night),
+                _ => Ok(Record::None),
+            };
+            self.read
+                .insert(folder.to_owned(), record.map_err(Failure::usage)?);
         }
-        let record = Rc::new(match Contents::of(folder) {
-            Contents::Sweep => {
-                Record::Sweep(Box::new(Store::read(folder).map_err(Failure::usage)?))
-            }
-            Contents::Night => Record::Night(Night::at(folder).lines().map_err(Failure::usage)?),
-            _ => Record::None,
-        });
-        self.read.insert(folder.to_owned(), record.clone());
-        Ok(record)
+        Ok(&self.read[folder])
     }
 }
 
-fn served(sweep: &Sweep, is_it: &dyn Fn(&str) -> bool) -> Vec<Served> {
-    let repeats = sweep.repeats.iter().filter(|repeat| is_it(&repeat.run));
-    let served = repeats.filter_map(|repeat| {
+fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
+    let repeats = sweep.repeats.iter();
+    let mut repeats = repeats.filter(|repeat| Path::new(&repeat.run) == run);
+    let served = repeats.clone().filter_map(|repeat| {
         Some(Served {
             cell: sweep.cell(repeat.cell)?.clone(),
             stretch: repeat.stretch?,
             varied: sweep.varied.clone(),
         })
     });
-    served.collect()
+    let served = Vec::from_iter(served);
+    match repeats.next().and_then(|repeat| sweep.cell(repeat.cell)) {
+        _ if !served.is_empty() => Origin::Cells(served),
+        Some(cell) => Origin::Cell(cell.scenario.to_string()),
+        None => Origin::Aside("belong to no cell of their sweep"),
+    }
 }
 
 #[cfg(test)]

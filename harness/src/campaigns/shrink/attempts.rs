@@ -81,6 +81,7 @@ impl Attempts {
 
     pub fn append(&mut self, attempt: &Attempt) -> Result<()> {
         self.lines.append(attempt)?;
+        self.lines.sync()?;
         self.count_in(attempt)
     }
 

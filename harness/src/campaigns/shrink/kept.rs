@@ -2,6 +2,7 @@
 
 use super::search::in_words;
 use super::{Attempts, Search, Shrunk, Why};
+use crate::campaigns::command_line;
 use crate::exit::{At as _, Result};
 use crate::run::prepare::{self, Checked};
 use crate::spec::Spec;
@@ -48,7 +49,7 @@ pub fn keep(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
             failed: shrunk.reproduced.failed,
             runs: shrunk.reproduced.runs,
             finished: shrunk.ended == Why::Smallest,
-            repeat: repeat(&spec, search.binary.as_deref()),
+            repeat: command_line("test", &spec, search.binary.as_deref()),
         };
         replace(
             &spec.with_file_name(RESULT),
@@ -65,11 +66,4 @@ pub fn smallest(run: &Path) -> Option<Smallest> {
 
 pub fn write(path: &Path, spec: &Spec) -> Result<()> {
     Ok(replace(path, serde_yaml::to_string(spec)?.as_bytes())?)
-}
-
-/// The command that runs a spec.
-pub fn repeat(spec: &Path, binary: Option<&Path>) -> String {
-    let (spec, binary) = (spec.to_string_lossy(), binary.map(Path::to_string_lossy));
-    let flag = binary.iter().flat_map(|binary| ["--binary", binary]);
-    text::shell::command(["shakedown", "test", &spec].into_iter().chain(flag))
 }

@@ -219,60 +219,38 @@ fn closer(spec: &Spec) -> Vec<Spec> {
 
 /// Each alone.
 fn fewer_workloads(spec: &Spec) -> Vec<Spec> {
-    if spec.workloads.len() < 2 {
-        return Vec::new();
-    }
-    let alone = spec.workloads.iter().map(|workload| Spec {
-        workloads: vec![workload.clone()],
-        ..spec.clone()
-    });
-    let without = (0..spec.workloads.len()).map(|left_out| {
-        let mut workloads = spec.workloads.clone();
-        workloads.remove(left_out);
-        Spec {
-            workloads,
-            ..spec.clone()
-        }
-    });
-    match spec.workloads.len() {
-        2 => alone.collect(),
-        _ => alone.chain(without).collect(),
+    let all = 0..spec.workloads.len();
+    let alone = |at| {
+        changed(spec, |spec| {
+            spec.workloads = vec![spec.workloads.remove(at)]
+        })
+    };
+    let without = |at| changed(spec, |spec| drop(spec.workloads.remove(at)));
+    match all.len() {
+        0 | 1 => Vec::new(),
+        2 => all.map(alone).collect(),
+        _ => all.clone().map(alone).chain(all.map(without)).collect(),
     }
 }
 
 fn no_prefill(spec: &Spec) -> Vec<Spec> {
-    match spec.prefill.0 {
-        0 => Vec::new(),
-        _ => vec![Spec {
-            prefill: Size(0),
-            ..spec.clone()
-        }],
-    }
+    Vec::from_iter((spec.prefill.0 > 0).then(|| changed(spec, |spec| spec.prefill = Size(0))))
 }
 
 fn no_background(spec: &Spec) -> Vec<Spec> {
-    let without = |_| Spec {
-        background: None,
-        ..spec.clone()
-    };
+    let without = |_| changed(spec, |spec| spec.background = None);
     spec.background.iter().map(without).collect()
 }
 
 fn fewer_clients(spec: &Spec) -> Vec<Spec> {
     fractions(spec.clients as u64, CLIENTS_LEAST as u64)
-        .map(|clients| Spec {
-            clients: clients as usize,
-            ..spec.clone()
-        })
+        .map(|clients| changed(spec, |spec| spec.clients = clients as usize))
         .collect()
 }
 
 fn lower_rate(spec: &Spec) -> Vec<Spec> {
     fractions(spec.rate, RATE_LEAST)
-        .map(|rate| Spec {
-            rate,
-            ..spec.clone()
-        })
+        .map(|rate| changed(spec, |spec| spec.rate = rate))
         .collect()
 }
 
@@ -303,6 +281,13 @@ fn fractions(number: u64, least: u64) -> impl Iterator<Item = u64> {
 
 fn whole_seconds(time: Duration) -> Duration {
     Duration::from_secs(time.as_millis().div_ceil(1_000) as u64)
+}
+
+/// A copy of a spec with one change.
+fn changed(spec: &Spec, change: impl FnOnce(&mut Spec)) -> Spec {
+    let mut spec = spec.clone();
+    change(&mut spec);
+    spec
 }
 
 #[cfg(test)]

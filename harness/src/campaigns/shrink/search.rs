@@ -64,14 +64,14 @@ impl Search {
         let begun = Instant::now();
         let mut unmade = Unmade::default();
         let rule = self.limits.rule;
-        loop {
+        let (ended, smallest) = loop {
             let (candidate, smallest, trial) =
                 match next(&self.base, rule, |spec| attempts.failures(spec)) {
                     Turn::Run(run) => (run.candidate, run.smallest, run.trial),
-                    Turn::End(why, smallest) => return Ok(self.shrunk(why, *smallest, attempts)),
+                    Turn::End(why, smallest) => break (why, *smallest),
                 };
             if begun.elapsed() + expected_time(&candidate) > self.limits.time {
-                return Ok(self.shrunk(Why::TimeIsUp, smallest, attempts));
+                break (Why::TimeIsUp, smallest);
             }
             let count = attempts.count(&candidate);
             session.progress().note(&format!(
@@ -82,7 +82,7 @@ impl Search {
             let attempt = self.attempt(session, candidate).await?;
             if session.interrupt().happened() {
                 // A run that was cut short tells nothing.
-                return Ok(self.shrunk(Why::Interrupted, smallest, attempts));
+                break (Why::Interrupted, smallest);
             }
             let failed = count.failed + u32::from(attempt.ended == AttemptEnd::Failed);
             session.progress().note(&format!(
@@ -97,16 +97,13 @@ impl Search {
                 )));
             }
             attempts.append(&attempt)?;
-        }
-    }
-
-    fn shrunk(&self, ended: Why, smallest: Spec, attempts: &Attempts) -> Shrunk {
-        Shrunk {
+        };
+        Ok(Shrunk {
             ended,
             reproduced: attempts.count(&smallest),
             smallest,
             runs: attempts.made(),
-        }
+        })
     }
 
     async fn attempt(&self, session: &Session, candidate: Spec) -> Result<Attempt> {

@@ -158,12 +158,7 @@ impl Board {
     /// `place`: the folder of the suite's nights.
     pub fn read(suite: &Suite, place: &Path) -> Result<Self> {
         let mut nights = Vec::new();
-        for folder in place
-            .exists()
-            .then(|| store::nights(place))
-            .transpose()?
-            .unwrap_or_default()
-        {
+        for folder in store::nights(place)? {
             let night = Night::at(&folder);
             let (plan, runs) = (night.header()?, night.lines()?);
             nights.push((night, plan, runs));

@@ -58,18 +58,19 @@ impl Copies {
     }
 }
 
-fn said(night: &Night, summary: &Summary, trends: &[Trend]) -> Document {
+/// Writes the page and the Markdown of a night.
+fn write_pages(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
     let mut said = suite::document(summary, Some(trends));
     said.facts = said.facts.with("folder", code(night.path().display()));
-    said
+    night.write("summary.md", &said.markdown())?;
+    night.write("report.html", &said.html())?;
+    Ok(said)
 }
 
 /// Writes the documents of a night, and gives what people are told.
 pub fn show(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    let said = said(night, summary, trends);
     night.write("junit.xml", &junit::render(summary))?;
-    night.write("summary.md", &said.markdown())?;
-    night.write("report.html", &said.html())?;
+    let said = write_pages(night, summary, trends)?;
     // Last: whoever finds it finished finds the others too.
     night.write_results(summary)?;
     night.path().parent().map(show_nights).transpose()?;
@@ -100,11 +101,7 @@ pub fn conclude(night: &Night, summary: &mut Summary, history: &[Run]) -> Result
 
 /// Of the suite in this folder, the newest first. One that can't be read says so, and hides no other.
 pub fn latest_nights(place: &Path) -> Result<Vec<Summary>> {
-    let folders = if place.exists() {
-        store::nights(place)?
-    } else {
-        Vec::new()
-    };
+    let folders = store::nights(place)?;
     let latest = folders.iter().rev().take(nights::NIGHTS).map(|folder| {
         let night = Night::at(folder);
         night.summary().unwrap_or_else(|error| Summary {
@@ -133,9 +130,7 @@ pub fn tell_removed<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
             let night = Night::at(folder);
             let summary = night.summary().map_err(Failure::usage)?;
             history.retain(|run| run.night <= summary.night);
-            let said = said(&night, &summary, &trend::trends(&summary, &history));
-            night.write("summary.md", &said.markdown())?;
-            night.write("report.html", &said.html())?;
+            write_pages(&night, &summary, &trend::trends(&summary, &history))?;
         }
         // A night that goes on writes it after its next run.
         if let Some(_hold) = results::hold::Hold::take(place).harness_at(place)? {

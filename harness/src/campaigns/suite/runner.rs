@@ -165,12 +165,10 @@ impl Runner<'_> {
     /// What a kill left in this night or in the one before.
     fn tidy_after_kill(&self) -> Result<()> {
         shrinking::forget_candidates(self.night.path())?;
-        let place = self.night.path().parent().filter(|_| !self.keep_data);
-        let nights = place
-            .map(suite::store::nights)
-            .transpose()?
-            .unwrap_or_default();
-        nights
+        let Some(place) = self.night.path().parent().filter(|_| !self.keep_data) else {
+            return Ok(());
+        };
+        suite::store::nights(place)?
             .iter()
             .rev()
             .take(2)

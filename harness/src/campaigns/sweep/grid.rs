@@ -100,18 +100,12 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
     for (number, case) in (1..).zip(&sweep.calibrate) {
         let with = texts(&case.with);
         let named = |error: Failure| error.of(format_args!("calibrate, {number}"));
-        let (cell, mut spec, common) = builder
-            .cell(number, case.scenario, &BTreeMap::new(), &with)
+        let mut point = builder
+            .point(number, case.scenario, &BTreeMap::new(), &with)
             .map_err(named)?;
-        spec.name = format!("{}-calibration-{number}", sweep.name);
-        let per_run = builder.per_run(case.scenario, None);
-        grid.cases.push(Point {
-            cell,
-            spec,
-            recoveries: per_run.max(1) * sweep.calibrations,
-            per_run,
-            common,
-        });
+        point.spec.name = format!("{}-calibration-{number}", sweep.name);
+        point.recoveries = point.per_run.max(1) * sweep.calibrations;
+        grid.cases.push(point);
     }
     Ok(grid)
 }
@@ -157,10 +151,14 @@ impl Builder<'_> {
                 point.cell.scenario == Scenario::Control && point.cell.settings == settings
             };
             if self.sweep.controls > 0 && !grid.points.iter().any(known) {
-                self.push(grid, Scenario::Control, &settings, None)?;
+                let control = Planned {
+                    recoveries: Some(self.sweep.controls),
+                    ..Planned::of(Scenario::Control)
+                };
+                self.push(grid, &control, &settings)?;
             }
             for planned in scenarios {
-                self.push(grid, planned.scenario, &settings, Some(planned))?;
+                self.push(grid, planned, &settings)?;
             }
         }
         Ok(())
@@ -169,56 +167,36 @@ impl Builder<'_> {
     fn push(
         &self,
         grid: &mut Grid,
-        scenario: Scenario,
+        planned: &Planned,
         settings: &BTreeMap<String, String>,
-        planned: Option<&Planned>,
     ) -> Result<()> {
+        let scenario = planned.scenario;
         let number = grid.points.len() as u32 + 1;
         let title = title(scenario, settings);
-        let with = planned.map(|one| texts(&one.with)).unwrap_or_default();
-        let (mut cell, spec, common) = self
-            .cell(number, scenario, settings, &with)
+        let mut point = self
+            .point(number, scenario, settings, &texts(&planned.with))
             .map_err(|error| error.of(format_args!("cell {title}")))?;
-        if scenario == Scenario::Lag && cell.interval == Some(Interval::Never) {
+        if scenario == Scenario::Lag && point.cell.interval == Some(Interval::Never) {
             grid.left_out.push(format!(
                 "{title}: a log that is never compacted can't leave a follower behind."
             ));
             return Ok(());
         }
-        let per_run = self.per_run(scenario, planned.and_then(|one| one.per_run));
-        let recoveries = match scenario {
-            Scenario::Control => self.sweep.controls,
-            _ => planned
-                .and_then(|one| one.recoveries)
-                .unwrap_or(self.sweep.recoveries),
-        };
-        cell.wanted = recoveries;
-        grid.points.push(Point {
-            cell,
-            spec,
-            recoveries,
-            per_run,
-            common,
-        });
+        point.per_run = planned.per_run.unwrap_or(point.per_run);
+        point.recoveries = planned.recoveries.unwrap_or(point.recoveries);
+        point.cell.wanted = point.recoveries;
+        grid.points.push(point);
         Ok(())
     }
 
-    /// One loss of power, or of everything, a run: what was lost is known in the end, and not which of several lost it.
-    fn per_run(&self, scenario: Scenario, own: Option<u32>) -> u32 {
-        match scenario {
-            Scenario::Control => 0,
-            _ if scenario.may_lose() => 1,
-            _ => own.unwrap_or(self.sweep.per_run),
-        }
-    }
-
-    fn cell(
+    /// With the sweep's own numbers of recoveries and faults.
+    fn point(
         &self,
         number: u32,
         scenario: Scenario,
         settings: &BTreeMap<String, String>,
         with: &BTreeMap<String, String>,
-    ) -> Result<(Cell, Spec, Option<Common>)> {
+    ) -> Result<Point> {
         let mut spec = self.base.clone();
         vary::apply(&mut spec, self.system, with)?;
         vary::apply(&mut spec, self.system, settings)?;
@@ -239,7 +217,18 @@ impl Builder<'_> {
             durability: guarantees.durability,
             wanted: 0,
         };
-        Ok((cell, spec, common))
+        Ok(Point {
+            cell,
+            spec,
+            recoveries: self.sweep.recoveries,
+            per_run: match scenario {
+                Scenario::Control => 0,
+                // What was lost is known in the end, and not which of several faults lost it.
+                _ if scenario.may_lose() => 1,
+                _ => self.sweep.per_run,
+            },
+            common,
+        })
     }
 }
 

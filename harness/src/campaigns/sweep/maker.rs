@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 /// What a run takes besides its load, until it is known better: deploying, final reads, judging.
 const OVERHEAD: Duration = Duration::from_secs(9);
 
+#[derive(Default)]
 pub struct Maker {
     /// The folder that the names of runs are relative to, and the one that they are made in.
     folder: PathBuf,
@@ -43,14 +44,6 @@ pub struct Wanted<'a> {
     pub expected: Duration,
 }
 
-/// How a run came out.
-enum Made {
-    Interrupted,
-    /// It could not be made: why.
-    Nothing(String),
-    Run(Box<Judged>),
-}
-
 impl Maker {
     pub fn new(
         folder: &Path,
@@ -63,10 +56,7 @@ impl Maker {
             runs,
             binary,
             program,
-            made: 0,
-            besides: Duration::ZERO,
-            prefill: Duration::ZERO,
-            unmade: Unmade::default(),
+            ..Self::default()
         }
     }
 
@@ -99,54 +89,78 @@ impl Maker {
         planned: &PlannedRun<'_>,
         seed: u64,
     ) -> Result<Option<Vec<Repeat>>> {
-        let nothing = |reason: &str| Repeat {
+        let (spec, began) = (planned.spec.clone(), Instant::now());
+        let judged = session
+            .run(spec, seed, self.binary.clone(), &self.runs)
+            .await;
+        if session.interrupt().happened() {
+            return Ok(None);
+        }
+        let (made, why_not) = match judged {
+            Ok(judged) => {
+                let besides = began.elapsed().saturating_sub(planned.expected);
+                let why_not = "the servers could not be started with these settings";
+                (
+                    self.keep(session, planned, &judged, besides)?,
+                    why_not.to_owned(),
+                )
+            }
+            Err(Failure::Harness(error)) if !self.unmade.is_too_much(false) => {
+                let why_not = format!("no run could be made: {error:#}");
+                session.progress().note(&why_not);
+                (vec![None; planned.pieces.len()], why_not)
+            }
+            Err(failure) => return Err(failure),
+        };
+        let nothing = || Repeat {
             seed,
             valid: Validity::Unknown,
-            reason: reason.to_owned(),
+            reason: why_not.clone(),
             ..Repeat::default()
         };
-        let (spec, load) = (planned.spec.clone(), planned.expected);
-        let judged = match self.run(session, spec, seed, load).await? {
-            Made::Interrupted => return Ok(None),
-            Made::Nothing(reason) => {
-                let repeats = planned.pieces.iter().map(|piece| Repeat {
-                    cell: piece.point.cell.number,
-                    number: piece.task.number,
-                    ..nothing(&reason)
-                });
-                return Ok(Some(repeats.collect()));
-            }
-            Made::Run(judged) => judged,
-        };
-        let (mut repeats, mut recoveries, mut faults) = (Vec::new(), 0, 0);
-        let mut is_allowed = false;
-        for (piece, repeat) in planned.pieces.iter().zip(planned.repeats(&judged)) {
-            let cell = &piece.point.cell;
-            let repeat = match repeat {
-                Some(repeat) => Repeat {
-                    again: judged.recorded.run.repeat.clone(),
-                    run: self.relative(judged.folder.path()),
-                    ..repeat
-                },
-                None => nothing("the servers could not be started with these settings"),
-            };
-            recoveries += repeat.recoveries.len();
+        let repeats = planned.pieces.iter().zip(made).map(|(piece, made)| Repeat {
+            cell: piece.point.cell.number,
+            number: piece.task.number,
+            ..made.unwrap_or_else(nothing)
+        });
+        Ok(Some(repeats.collect()))
+    }
+
+    /// What a run told of each cell. `besides`: what it took beyond its load.
+    fn keep(
+        &mut self,
+        session: &Session,
+        planned: &PlannedRun<'_>,
+        judged: &Judged,
+        besides: Duration,
+    ) -> Result<Vec<Option<Repeat>>> {
+        self.unmade = Unmade::default();
+        // Built anew in the middle, it would be compared with itself.
+        let (folder, now) = (judged.folder.path(), &judged.recorded.run.program);
+        same_program(folder, &self.program, now, "this run is left out")
+            .map_err(Failure::harness)?;
+        self.made += 1;
+        self.besides += besides;
+        let relative = folder.strip_prefix(&self.folder).unwrap_or(folder);
+        let mut repeats = planned.repeats(judged);
+        let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
+        for (piece, repeat) in planned.pieces.iter().zip(&mut repeats) {
             faults += piece.task.faults;
-            is_allowed |= results::sweep::is_allowed(cell, &repeat);
-            repeats.push(Repeat {
-                cell: cell.number,
-                number: piece.task.number,
-                ..repeat
-            });
+            if let Some(repeat) = repeat {
+                repeat.again = judged.recorded.run.repeat.clone();
+                repeat.run = relative.display().to_string();
+                recoveries += repeat.recoveries.len();
+                is_allowed |= results::sweep::is_allowed(&piece.point.cell, repeat);
+            }
         }
         let (valid, reason) = (judged.results.valid, &judged.results.reason);
         session.progress().note(&format!(
             "{valid}: {reason}; {recoveries} of {faults} faults recovered from"
         ));
         if valid != Validity::Invalid || is_allowed {
-            remove_data(judged.folder.path())?;
+            remove_data(folder)?;
         }
-        Ok(Some(repeats))
+        Ok(repeats)
     }
 
     /// The same of a run that is one cell's alone, with the faults of its spec.
@@ -156,21 +170,15 @@ impl Maker {
         spec: Spec,
         wanted: Wanted<'_>,
     ) -> Result<Option<Repeat>> {
-        let Wanted {
-            cell,
-            number,
-            faults,
-            seed,
-            expected,
-        } = wanted;
+        let (cell, faults, seed) = (wanted.cell, wanted.faults, wanted.seed);
         let planned = Schedule {
             faults: spec.schedule.clone(),
-            expected,
+            expected: wanted.expected,
             time: spec.time,
         };
         let task = Task {
             cell: cell.number,
-            number,
+            number: wanted.number,
             faults,
             seed,
         };
@@ -185,44 +193,5 @@ impl Maker {
             .make_shared(session, &PlannedRun::own(&point, task, planned), seed)
             .await?;
         Ok(made.and_then(|mut made| made.pop()))
-    }
-
-    /// `load`: how long it is expected to take.
-    async fn run(
-        &mut self,
-        session: &Session,
-        spec: Spec,
-        seed: u64,
-        load: Duration,
-    ) -> Result<Made> {
-        let began = Instant::now();
-        let judged = session
-            .run(spec, seed, self.binary.clone(), &self.runs)
-            .await;
-        if session.interrupt().happened() {
-            return Ok(Made::Interrupted);
-        }
-        let judged = match judged {
-            Ok(judged) => judged,
-            Err(Failure::Harness(error)) if !self.unmade.is_too_much(false) => {
-                let reason = format!("no run could be made: {error:#}");
-                session.progress().note(&reason);
-                return Ok(Made::Nothing(reason));
-            }
-            Err(failure) => return Err(failure),
-        };
-        self.unmade = Unmade::default();
-        // Built anew in the middle, it would be compared with itself.
-        let (folder, now) = (judged.folder.path(), &judged.recorded.run.program);
-        same_program(folder, &self.program, now, "this run is left out")
-            .map_err(Failure::harness)?;
-        self.made += 1;
-        self.besides += began.elapsed().saturating_sub(load);
-        Ok(Made::Run(Box::new(judged)))
-    }
-
-    fn relative(&self, run: &Path) -> String {
-        let relative = run.strip_prefix(&self.folder).unwrap_or(run);
-        relative.display().to_string()
     }
 }

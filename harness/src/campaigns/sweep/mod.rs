@@ -271,8 +271,7 @@ fn aimed_rate(grid: &Grid) -> Option<f64> {
 
 /// How many runs the cells of a sweep take, and how long all of it does, roughly.
 pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
-    let maker = Maker::new(Path::new(""), PathBuf::new(), None, None)
-        .expecting(grid.points.iter().map(|point| &point.spec));
+    let maker = Maker::default().expecting(grid.points.iter().map(|point| &point.spec));
     let planner = Planner {
         spec,
         write_per_s: aimed_rate(grid),

@@ -42,7 +42,7 @@ pub fn schedule(
     spread: Duration,
     seed: u64,
 ) -> Schedule {
-    let Some((kind, target, variant)) = fault(scenario) else {
+    let Some(fault) = bare(scenario) else {
         return Schedule {
             faults: Vec::new(),
             expected: sweep.control_time.0,
@@ -55,10 +55,7 @@ pub fn schedule(
     };
     let mut rng = workloads::seed::stream(seed, "sweep");
     let mut random = || spread.mul_f64(rng.random());
-    let lasts = match scenario {
-        Scenario::Lag => LAG,
-        _ => sweep.down.0,
-    };
+    let lasts = lasts(sweep, scenario);
     let mut at = sweep.warmup.0 + random();
     let mut planned = Vec::new();
     for number in 1..=faults {
@@ -73,15 +70,11 @@ pub fn schedule(
         };
         planned.push(PlannedFault {
             number,
-            kind,
-            variant,
-            target: target.clone(),
             start_ms: at.as_millis() as u64,
             duration_ms: lasts.as_millis() as u64,
             pause_ms: pause.as_millis() as u64,
             steady_within_ms,
-            settings: Default::default(),
-            details: Default::default(),
+            ..fault.clone()
         });
         at += lasts + RECOVERY + steady + random;
     }
@@ -116,7 +109,20 @@ pub fn period(interval: Option<Interval>, write_per_s: Option<f64>) -> Option<f6
 
 /// One fault of the kind, so that a cell can be checked.
 pub fn example(scenario: Scenario) -> Vec<PlannedFault> {
-    let example = |(kind, target, variant)| PlannedFault {
+    Vec::from_iter(bare(scenario))
+}
+
+/// How long a fault of a scenario is expected to last.
+pub(super) fn lasts(sweep: &SweepSpec, scenario: Scenario) -> Duration {
+    match scenario {
+        Scenario::Lag => LAG,
+        _ => sweep.down.0,
+    }
+}
+
+/// The fault of a scenario, without its times.
+pub(super) fn bare(scenario: Scenario) -> Option<PlannedFault> {
+    fault(scenario).map(|(kind, target, variant)| PlannedFault {
         number: 1,
         kind,
         variant,
@@ -127,8 +133,7 @@ pub fn example(scenario: Scenario) -> Vec<PlannedFault> {
         steady_within_ms: None,
         settings: Default::default(),
         details: Default::default(),
-    };
-    fault(scenario).map(example).into_iter().collect()
+    })
 }
 
 pub fn fault(scenario: Scenario) -> Option<Fault> {

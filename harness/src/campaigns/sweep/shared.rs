@@ -240,10 +240,7 @@ fn lasts(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>
         return sweep.control_time.0;
     }
     let pause = spread(sweep, point, task, write_per_s) / 2;
-    let down = match point.cell.scenario {
-        Scenario::Lag => LAG,
-        _ => sweep.down.0,
-    };
+    let down = schedule::lasts(sweep, point.cell.scenario);
     (down + RECOVERY + STEADY + pause) * task.faults
 }
 
@@ -283,10 +280,8 @@ impl<R: RngExt> Layout<'_, R> {
         group: &Group<'a>,
         pieces: &mut Vec<Piece<'a>>,
     ) {
-        let changed_by = before.map(|before| {
-            let settings = group.common.changed_from(before);
-            self.push((Kind::Kill, Target::All, None), self.sweep.down.0, settings)
-        });
+        let changed_by = before
+            .and_then(|before| self.push(Scenario::KillAll, group.common.changed_from(before)));
         self.pause += self.sweep.warmup.0;
         for (point, task) in &group.members {
             let first = self.faults.len() as u32 + 1;
@@ -296,15 +291,8 @@ impl<R: RngExt> Layout<'_, R> {
             }
             let spread = spread(self.sweep, point, task, self.write_per_s);
             for _ in 0..task.faults {
-                let Some(fault) = schedule::fault(point.cell.scenario) else {
-                    break;
-                };
-                let lasts = match point.cell.scenario {
-                    Scenario::Lag => LAG,
-                    _ => self.sweep.down.0,
-                };
                 self.pause += spread.mul_f64(self.rng.random());
-                self.push(fault, lasts, BTreeMap::new());
+                self.push(point.cell.scenario, BTreeMap::new());
             }
             pieces.push(Piece {
                 point,
@@ -320,29 +308,22 @@ impl<R: RngExt> Layout<'_, R> {
         }
     }
 
-    /// Its number.
-    fn push(
-        &mut self,
-        (kind, target, variant): schedule::Fault,
-        lasts: Duration,
-        settings: BTreeMap<String, String>,
-    ) -> u32 {
+    /// Adds the fault of a scenario, if that has one; its number.
+    fn push(&mut self, scenario: Scenario, settings: BTreeMap<String, String>) -> Option<u32> {
+        let fault = schedule::bare(scenario)?;
+        let lasts = schedule::lasts(self.sweep, scenario);
         self.take_pause();
         let number = self.faults.len() as u32 + 1;
         self.faults.push(PlannedFault {
             number,
-            kind,
-            variant,
-            target,
             start_ms: self.earliest.as_millis() as u64,
             duration_ms: lasts.as_millis() as u64,
-            pause_ms: 0,
             steady_within_ms: Some(self.sweep.gap.0.as_millis() as u64),
             settings,
-            details: Default::default(),
+            ..fault
         });
         self.earliest += lasts;
-        number
+        Some(number)
     }
 
     fn take_pause(&mut self) {

@@ -113,7 +113,7 @@ impl Default for SweepSpec {
 }
 
 impl Planned {
-    fn of(scenario: Scenario) -> Self {
+    pub(super) fn of(scenario: Scenario) -> Self {
         Self {
             scenario,
             with: BTreeMap::new(),

@@ -1,9 +1,11 @@
-//! Makes the trials that [`steps`] asks for, and writes each down.
+//! Makes the trials that [`steps`] or [`plan`] asks for, and writes each down.
 
 use super::TuneEngine;
 use super::design::{self, Candidates, Speed};
+use super::plan;
 use super::restarts::Restarts;
 use super::steps::{self, CHECK_S, TuningStep};
+use crate::campaigns::sweep::grid::title;
 use crate::campaigns::sweep::maker::{Maker, Wanted};
 use crate::campaigns::sweep::schedule::{self, QUIET};
 use crate::campaigns::sweep::spec::SweepSpec;
@@ -12,6 +14,7 @@ use crate::run::prepare::{self, Checked};
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use results::amounts::{count, duration};
+use results::sweep::Interval;
 use results::sweep::{Cell, Durability, Repeat, Scenario};
 use results::trials;
 use results::tune::{
@@ -27,8 +30,10 @@ const FAULT_S: f64 = 4.0;
 const MOST_FAULTS: u32 = 10;
 
 /// Until there is an answer, the time is over, or it is interrupted.
-pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session, maker: Maker) -> Result<()> {
+pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
     let tuning = Store::read(engine.store.path())?;
+    let (binary, program) = (engine.binary.clone(), tuning.program.clone());
+    let maker = Maker::new(engine.store.path(), engine.store.runs(), binary, program);
     let design = tuning.design.clone().unwrap_or_default();
     let mut trials = Trials {
         engine,
@@ -38,6 +43,9 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session, maker: Maker
         design,
         since: Instant::now(),
     };
+    if trials.tuning.design.is_none() {
+        return trials.without_design().await;
+    }
     let states = engine.store.path().join("states");
     let check = match trials.design.method {
         Method::Runs => trials.measure(None).await?,
@@ -125,6 +133,37 @@ impl Trials<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Goes on with a tuning that an earlier version began.
+    async fn without_design(&mut self) -> Result<()> {
+        while let Some(trial) = plan::next(&self.tuning, self.maker.total(Duration::ZERO)) {
+            let tuning = &self.tuning;
+            let value = match (trial.number, &self.engine.never) {
+                (None, Some(never)) => never.clone(),
+                (number, _) => tuning.unit.text(number.unwrap_or(tuning.to)),
+            };
+            let mut cell = Cell {
+                scenario: trial.scenario,
+                settings: [(tuning.setting.clone(), value.clone())].into(),
+                interval: trial.number.is_none().then_some(Interval::Never),
+                wanted: trial.faults,
+                ..self.cell(TODAY)
+            };
+            let mut spec = self.engine.base.clone();
+            spec.settings.insert(tuning.setting.clone(), Setting(value));
+            let checked = prepare::check(spec, self.engine.binary.clone())?;
+            let run = format!("run {}", cell.number);
+            let title = title(cell.scenario, &cell.settings);
+            self.note(&format!("{run}, {}: {title}", trial.why));
+            let seed = workloads::seed::derive(tuning.seed, &run) % 1_000_000_000;
+            let pauses = (trial.gap, trial.spread);
+            match self.make(checked, &mut cell, pauses, seed).await? {
+                Some(repeat) => self.append(None, trial.number, cell, repeat)?,
+                None => break,
+            }
+        }
+        Ok(())
     }
 
     async fn lay_out(&mut self, restarts: Option<&Restarts>) -> Result<()> {
@@ -285,40 +324,50 @@ impl Trials<'_> {
             false => ((load_s / FAULT_S) as u32).clamp(1, MOST_FAULTS),
         };
         let apart = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
-        let pace = SweepSpec {
-            warmup: Span(Duration::from_secs(1)),
-            gap: Span(apart / 2),
-            shared: Some(false),
-            ..SweepSpec::default()
-        };
-        let planned = schedule::schedule(&pace, scenario, faults, apart / 3, seed);
-        let Checked {
-            mut spec, system, ..
-        } = self.checked(variant)?;
-        spec.quiet.0 = spec.quiet.0.min(QUIET);
-        if let Some(background) = &mut spec.background {
+        let mut checked = self.checked(variant)?;
+        if let Some(background) = &mut checked.spec.background {
             background.rate = self.design.writes_per_s as u64;
         }
-        let guarantees = system.guarantees();
-        let cell = Cell {
+        let mut cell = Cell {
             scenario,
-            interval: guarantees.interval,
-            durability: guarantees.durability,
             wanted: faults,
             ..self.cell(variant)
         };
+        let pauses = (apart / 2, apart / 3);
+        match self.make(checked, &mut cell, pauses, seed).await? {
+            Some(repeat) => self.append(Some(purpose), self.number(variant), cell, repeat),
+            None => Ok(()),
+        }
+    }
+
+    /// The run of a cell, which is completed with what its settings guarantee; `None` if it was interrupted. Between two faults
+    /// is the `gap` at least, and up to the `spread` more.
+    async fn make(
+        &mut self,
+        checked: Checked,
+        cell: &mut Cell,
+        (gap, spread): (Duration, Duration),
+        seed: u64,
+    ) -> Result<Option<Repeat>> {
+        let (mut spec, guarantees) = (checked.spec, checked.system.guarantees());
+        cell.interval = cell.interval.or(guarantees.interval);
+        cell.durability = guarantees.durability;
+        let pace = SweepSpec {
+            warmup: Span(Duration::from_secs(1)),
+            gap: Span(gap),
+            ..SweepSpec::default()
+        };
+        let planned = schedule::schedule(&pace, cell.scenario, cell.wanted, spread, seed);
+        spec.quiet.0 = spec.quiet.0.min(QUIET);
         (spec.schedule, spec.time) = (planned.faults, planned.time);
         let wanted = Wanted {
-            cell: &cell,
+            cell,
             number: 1,
-            faults,
+            faults: cell.wanted,
             seed,
             expected: planned.expected,
         };
-        match self.maker.make(self.session, spec, wanted).await? {
-            Some(repeat) => self.append(purpose, variant, cell, repeat),
-            None => Ok(()),
-        }
+        self.maker.make(self.session, spec, wanted).await
     }
 
     fn checked(&self, variant: usize) -> Result<Checked> {
@@ -355,29 +404,32 @@ impl Trials<'_> {
             valid: checker::Validity::Unknown,
             ..repeat
         };
-        self.append(purpose, variant, self.cell(variant), repeat)
+        let cell = self.cell(variant);
+        self.append(Some(purpose), self.number(variant), cell, repeat)
+    }
+
+    /// The number that a variant has for the setting that is looked for.
+    fn number(&self, variant: usize) -> Option<u64> {
+        let mut factors = self.design.factors.iter();
+        let factor = factors.find(|factor| factor.name == self.tuning.setting)?;
+        factor.level_of(variant)?.number
     }
 
     fn append(
         &mut self,
-        purpose: Purpose,
-        variant: usize,
+        purpose: Option<Purpose>,
+        number: Option<u64>,
         cell: Cell,
         repeat: Repeat,
     ) -> Result<()> {
-        let factor = self
-            .design
-            .factors
-            .iter()
-            .find(|factor| factor.name == self.tuning.setting);
         let trial = Trial {
             cell,
-            number: factor.and_then(|factor| factor.level_of(variant)?.number),
+            number,
             seconds: std::mem::replace(&mut self.since, Instant::now())
                 .elapsed()
                 .as_secs_f64(),
             repeat,
-            purpose: Some(purpose),
+            purpose,
         };
         self.engine.store.append(&trial)?;
         self.tuning.trials.push(trial);

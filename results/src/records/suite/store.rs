@@ -212,6 +212,9 @@ impl Night {
 /// Folders that hold the plan of a night, the oldest first.
 pub fn nights(place: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
+    if !place.exists() {
+        return Ok(found);
+    }
     for entry in fs::read_dir(place).map_err(io_error("read", place))? {
         let entry = entry.map_err(io_error("read", place))?;
         let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
