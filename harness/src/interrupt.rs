@@ -49,6 +49,11 @@ impl Interrupt {
         self.receiver.clone()
     }
 
+    pub async fn comes(&self) {
+        // The sender lives as long as the runtime.
+        let _ = self.watch().wait_for(|happened| *happened).await;
+    }
+
     pub fn happened(&self) -> bool {
         *self.receiver.borrow()
     }

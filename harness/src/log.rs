@@ -9,14 +9,12 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::OnceLock;
 
-static FILE: OnceLock<Mutex<Option<File>>> = OnceLock::new();
+static FILE: Mutex<Option<File>> = Mutex::new(None);
 
 /// From now on, lines go to this file.
 pub fn to(path: &Path) -> io::Result<()> {
     let file = File::options().create(true).append(true).open(path)?;
-    let first = FILE.get().is_none();
-    *target() = Some(file);
-    if first {
+    if FILE.lock().replace(file).is_none() {
         // A second subscriber is impossible, and not needed.
         let _ = tracing_subscriber::fmt()
             .with_ansi(false)
@@ -26,16 +24,11 @@ pub fn to(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn target() -> MutexGuard<'static, Option<File>> {
-    let file = FILE.get_or_init(Mutex::default);
-    file.lock()
-}
-
 struct Target;
 
 impl Write for Target {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if let Some(file) = target().as_mut() {
+        if let Some(file) = FILE.lock().as_mut() {
             // A full disk ends the run by what matters more than this file.
             let _ = file.write_all(bytes);
         }

@@ -33,6 +33,7 @@ pub struct Progress {
     quiet: bool,
 }
 
+#[derive(Default)]
 struct Heartbeat {
     phase: String,
     last: Option<Instant>,
@@ -52,13 +53,9 @@ impl Progress {
             bar.enable_steady_tick(Duration::from_millis(120));
             bar
         });
-        let heartbeat = Heartbeat {
-            phase: String::new(),
-            last: None,
-        };
         Self {
             bar,
-            heartbeat: Arc::new(Mutex::new(heartbeat)),
+            heartbeat: Arc::default(),
             quiet,
         }
     }

@@ -254,19 +254,9 @@ impl Spec {
             ("overlap", self.overlap.unwrap_or(1) as u64, 1, 9),
             ("rate", self.rate, 1, 10_000_000),
             ("time", self.time.0.as_secs(), 1, 86_400),
-            ("deadline", self.deadline.0.as_millis() as u64, 10, 60_000),
-            (
-                "probe_every",
-                self.probe_every.0.as_millis() as u64,
-                2,
-                10_000,
-            ),
-            (
-                "status_every",
-                self.status_every.0.as_millis() as u64,
-                10,
-                10_000,
-            ),
+            ("deadline", self.deadline.millis(), 10, 60_000),
+            ("probe_every", self.probe_every.millis(), 2, 10_000),
+            ("status_every", self.status_every.millis(), 10, 10_000),
             ("stretch", self.stretch.unwrap_or(1).into(), 1, 100),
             ("quiet", self.quiet.0.as_secs(), 0, 600),
             ("prefill", self.prefill.0 >> 20, 0, 16_384),
@@ -286,6 +276,14 @@ impl Spec {
             return Err(Failure::usage("workloads: at least one is needed"));
         }
         check_name(&self.name)
+    }
+
+    /// What each checker may take.
+    pub fn check_budget(&self) -> checker::Budget {
+        checker::Budget {
+            time: self.check_time.0,
+            memory: self.check_memory.0 as usize,
+        }
     }
 
     /// The settings for the system's adapter.
@@ -334,6 +332,15 @@ pub(crate) fn within(bounds: &[(&str, u64, u64, u64)]) -> Result<()> {
 }
 
 impl Span {
+    /// For estimates, of which less than a second says nothing.
+    pub fn whole_seconds(time: Duration) -> Self {
+        Self(Duration::from_secs(time.as_secs()))
+    }
+
+    pub fn millis(self) -> u64 {
+        self.0.as_millis() as u64
+    }
+
     pub fn nanos(self) -> u64 {
         self.0.as_nanos() as u64
     }

@@ -24,7 +24,7 @@ pub struct Analyze {
 
 pub fn run(args: &Analyze) -> Result<u8> {
     let folder = super::folder(&args.run, &args.store.runs)?;
-    let stored = Stored::parse(&folder.read_spec()?, &folder.spec().display().to_string())?;
+    let stored = Stored::read(&folder)?;
     let mut spec = stored.spec;
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
     spec.check_memory = args.limits.check_memory.unwrap_or(spec.check_memory);

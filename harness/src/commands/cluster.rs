@@ -182,8 +182,7 @@ fn keep(up: &ClusterUp) -> Result<u8> {
         let environment: Arc<dyn Environment> = environment;
         let journal = nemesis::ProcessJournal::create(&dir, None)?;
         system.setup(environment.clone()).await?;
-        let none = || Failure::usage(format!("system {} runs no servers", system.name()));
-        let servers = system.servers().ok_or_else(none)?;
+        let servers = crate::run::servers::of(system.as_ref())?;
         for node in environment.nodes() {
             journal.started(&servers.start(node.id()).await?)?;
         }
@@ -205,9 +204,7 @@ fn keep(up: &ClusterUp) -> Result<u8> {
             keeper,
             nodes: nodes.collect(),
         };
-        let written = dir.join("cluster.json.tmp");
-        std::fs::write(&written, serde_json::to_vec_pretty(&kept)?)?;
-        std::fs::rename(&written, file(&dir))?;
+        results::folder::replace(&file(&dir), &serde_json::to_vec_pretty(&kept)?)?;
         terminate.recv().await;
         for node in environment.nodes() {
             // One that does not stop in time is ended with the environment.

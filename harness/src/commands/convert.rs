@@ -1,6 +1,6 @@
 //! `shakedown convert`: a history of any format in our own.
 
-use super::history_file::{self, Sink};
+use super::history_file;
 use crate::exit::{At as _, Failure, Result, UNKNOWN, VALID};
 use crate::flags::{Input, Output};
 use crate::run::machine::free_memory;
@@ -53,7 +53,7 @@ pub fn run(args: &Convert) -> Result<u8> {
             model: model.clone(),
         }),
     };
-    let sink = Sink::create(&args.to)?;
+    let sink = history_file::create(&args.to)?;
     write(&history, header.as_ref(), sink).usage_at(&args.to)?;
     let events = history.events.len();
     if args.output.json && args.to.as_os_str() != "-" {
@@ -85,7 +85,7 @@ pub fn run(args: &Convert) -> Result<u8> {
 }
 
 /// Events of clients and of the nemesis in the order of their indices.
-fn write(history: &History, header: Option<&Header>, sink: Sink) -> io::Result<()> {
+fn write(history: &History, header: Option<&Header>, sink: impl Write) -> io::Result<()> {
     let mut writer = match header {
         Some(header) => Writer::new(sink, header)?,
         None => Writer::without_header(sink),

@@ -77,8 +77,6 @@ pub fn run(args: &Gc) -> Result<u8> {
                 }
             }
         }
-    }
-    if args.delete {
         let gone = found
             .iter()
             .zip(&decisions)

@@ -1,6 +1,6 @@
 //! `shakedown gen-history`: a history that nobody recorded.
 
-use super::history_file::Sink;
+use super::history_file;
 use crate::exit::{At as _, Failure, Result, VALID};
 use crate::flags::Output;
 use checker::generate::{History, Kind, Planted};
@@ -52,7 +52,7 @@ pub fn run(args: &GenHistory) -> Result<u8> {
         planted: args.plant,
         seed: args.seed,
     };
-    let sink = Sink::create(&args.to)?;
+    let sink = history_file::create(&args.to)?;
     let mut writer = Writer::new(sink, &wanted.header()).usage_at(&args.to)?;
     let mut written: io::Result<u64> = Ok(0);
     let taken = |event| {

@@ -26,38 +26,14 @@ pub fn read(path: &Path, input: &Input, text_max: Option<u64>) -> Result<Reading
     .map_err(Failure::usage)
 }
 
-/// A file that is written, or standard output where it is called `-`.
-pub enum Sink {
-    Plain(Box<dyn Write>),
-    Compressed(Frames<Box<dyn Write>>),
-}
-
-impl Sink {
-    /// Compressed if the name ends in `.zst`.
-    pub fn create(path: &Path) -> Result<Self> {
-        let out: Box<dyn Write> = match path.as_os_str() == "-" {
-            true => Box::new(BufWriter::new(io::stdout().lock())),
-            false => Box::new(File::create(path).usage_at(path)?),
-        };
-        Ok(match path.extension().is_some_and(|end| end == "zst") {
-            true => Self::Compressed(Frames::new(out)),
-            false => Self::Plain(out),
-        })
+/// A file to write, compressed if its name ends in `.zst`; or standard output where it is called `-`.
+pub fn create(path: &Path) -> Result<Box<dyn Write>> {
+    if path.as_os_str() == "-" {
+        return Ok(Box::new(BufWriter::new(io::stdout().lock())));
     }
-}
-
-impl Write for Sink {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::Plain(out) => out.write(bytes),
-            Self::Compressed(out) => out.write(bytes),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        match self {
-            Self::Plain(out) => out.flush(),
-            Self::Compressed(out) => out.flush(),
-        }
-    }
+    let file = File::create(path).usage_at(path)?;
+    Ok(match path.extension().is_some_and(|end| end == "zst") {
+        true => Box::new(Frames::new(file)),
+        false => Box::new(file),
+    })
 }

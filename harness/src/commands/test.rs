@@ -88,24 +88,14 @@ impl Test {
             Some(path) => Spec::read(path)?,
             None => Spec::default().with_defaults_of(self.deployment.system.as_deref())?,
         };
-        let Test {
-            name,
-            time,
-            rate,
-            clients,
-            min_ops,
-            deadline,
-            quiet_period,
-            ..
-        } = self;
-        override_with(&mut spec.name, name);
+        override_with(&mut spec.name, &self.name);
         self.deployment.apply(&mut spec)?;
-        override_with(&mut spec.time, time);
-        override_with(&mut spec.rate, rate);
-        override_with(&mut spec.clients, clients);
-        override_with(&mut spec.min_ops, min_ops);
-        override_with(&mut spec.deadline, deadline);
-        override_with(&mut spec.quiet, quiet_period);
+        override_with(&mut spec.time, &self.time);
+        override_with(&mut spec.rate, &self.rate);
+        override_with(&mut spec.clients, &self.clients);
+        override_with(&mut spec.min_ops, &self.min_ops);
+        override_with(&mut spec.deadline, &self.deadline);
+        override_with(&mut spec.quiet, &self.quiet_period);
         override_with(&mut spec.workloads, &self.workload);
         override_with(&mut spec.check_time, &self.limits.check_time);
         override_with(&mut spec.check_memory, &self.limits.check_memory);
@@ -117,9 +107,7 @@ impl Test {
                 .collect();
         }
         spec.overlap = self.overlap.or(spec.overlap);
-        if self.seed.is_some() {
-            spec.seed = self.seed;
-        }
+        spec.seed = self.seed.or(spec.seed);
         spec.stretch = self.stretch.or(spec.stretch);
         spec.fail_fast |= self.fail_fast;
         spec.upkeep = self.upkeep.then_some(true).or(spec.upkeep);
@@ -156,17 +144,21 @@ pub fn run(args: &Test) -> Result<u8> {
             checked.tell_differences(path);
         }
     };
+    let first_seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
+    let seeds = (0..args.count).map(|number| first_seed.wrapping_add(number.into()));
     if args.plan {
         tell_differences();
         session::choose(&checked)?;
-        return print_plan(args, &checked);
+        for seed in seeds {
+            let plan = prepare::plan(&checked.spec, &checked.kinds, seed)?;
+            args.output.print_line(&plan, || print!("{plan}"))?;
+        }
+        return Ok(VALID);
     }
     session::within(&checked, args.output.quiet, async |session| {
         tell_differences();
-        let first_seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut worst = Validity::Valid;
-        for number in 0..args.count {
-            let seed = first_seed.wrapping_add(number.into());
+        for seed in seeds {
             let judged = session
                 .run(spec.clone(), seed, args.binary.clone(), &args.store.runs)
                 .await?;
@@ -179,16 +171,6 @@ pub fn run(args: &Test) -> Result<u8> {
         }
         Ok(code_of(worst))
     })
-}
-
-fn print_plan(args: &Test, checked: &prepare::Checked) -> Result<u8> {
-    let first_seed = checked.spec.seed.unwrap_or_else(prepare::fresh_seed);
-    for number in 0..args.count {
-        let seed = first_seed.wrapping_add(number.into());
-        let plan = prepare::plan(&checked.spec, &checked.kinds, seed)?;
-        args.output.print_line(&plan, || print!("{plan}"))?;
-    }
-    Ok(VALID)
 }
 
 #[cfg(test)]

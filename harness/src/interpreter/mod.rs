@@ -76,24 +76,20 @@ impl Interpreter {
         notes: mpsc::UnboundedReceiver<NemesisNote>,
     ) -> Self {
         let (sender, completions) = mpsc::unbounded_channel();
-        let workers: Vec<_> = clients
-            .into_iter()
-            .enumerate()
-            .map(|(thread, client)| worker::spawn(thread, client, clock, deadline, sender.clone()))
-            .collect();
-        let processes: Vec<_> = (0..workers.len() as u64).map(ProcessId).collect();
-        Self {
+        let mut interpreter = Self {
             clock,
-            free: processes.clone(),
-            open: vec![None; workers.len()],
-            workers,
+            workers: Vec::new(),
             completions,
             sender,
             notes,
-            processes,
+            processes: Vec::new(),
+            free: Vec::new(),
+            open: Vec::new(),
             in_flight: 0,
             counts: watch::Sender::default(),
-        }
+        };
+        interpreter.add(clients, deadline);
+        interpreter
     }
 
     /// Adds workers, between two generators. A process's number tells its worker, so all go on as new processes; returns the
@@ -109,7 +105,7 @@ impl Interpreter {
         }
         let threads = self.workers.len() as u64;
         let unused = self.processes.iter().map(|process| process.0 + 1).max();
-        let first = unused.unwrap_or_default().next_multiple_of(threads);
+        let first = unused.unwrap_or_default().next_multiple_of(threads.max(1));
         self.processes = (first..first + threads).map(ProcessId).collect();
         self.free = free.iter().map(|thread| self.processes[*thread]).collect();
         first

@@ -23,39 +23,25 @@ const MOST_BEHIND: Duration = Duration::from_millis(100);
 /// Least number of keys where none is given.
 const LEAST_KEYS: u64 = 1_000;
 
-/// Writers at work.
-pub struct Writers {
-    tasks: JoinSet<()>,
-}
-
-impl Writers {
-    /// Starts the writers that the spec asks for; they end soon after `stop` turns true.
-    pub fn start(prepared: &Prepared, stop: &watch::Receiver<bool>) -> Result<Self> {
-        let mut tasks = JoinSet::new();
-        if let Some(background) = &prepared.spec.background {
-            for number in 0..background.clients {
-                let writer = Writer {
-                    system: prepared.system.clone(),
-                    nodes: prepared.nodes(),
-                    node: number,
-                    deadline: prepared.spec.deadline.0,
-                    every: Duration::from_secs_f64(
-                        background.clients as f64 / background.rate as f64,
-                    ),
-                    keys: keys(background, prepared.spec.prefill),
-                    bytes: background.value.0 as usize,
-                    seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
-                };
-                tasks.spawn(writer.run(stop.clone()));
-            }
+/// Starts the writers that the spec asks for; they end with what is returned.
+pub fn start(prepared: &Prepared) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    if let Some(background) = &prepared.spec.background {
+        for number in 0..background.clients {
+            let writer = Writer {
+                system: prepared.system.clone(),
+                nodes: prepared.nodes(),
+                node: number,
+                deadline: prepared.spec.deadline.0,
+                every: Duration::from_secs_f64(background.clients as f64 / background.rate as f64),
+                keys: keys(background, prepared.spec.prefill),
+                bytes: background.value.0 as usize,
+                seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
+            };
+            tasks.spawn(writer.run());
         }
-        Ok(Self { tasks })
     }
-
-    /// Waits until all have ended; each by its deadline.
-    pub async fn finish(mut self) {
-        while self.tasks.join_next().await.is_some() {}
-    }
+    tasks
 }
 
 pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
@@ -78,15 +64,7 @@ struct Writer {
 }
 
 impl Writer {
-    async fn run(mut self, mut stop: watch::Receiver<bool>) {
-        // An error of the receiver means that the run has ended.
-        tokio::select! {
-            () = self.write() => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
-    }
-
-    async fn write(&mut self) {
+    async fn run(mut self) {
         let mut rng = workloads::seed::stream(self.seed, "keys");
         // Not all at once.
         let mut due = Instant::now() + self.every.mul_f64(rng.random());

@@ -70,27 +70,19 @@ const BEFORE: u64 = 1_000_000_000;
 pub async fn run(
     prepared: &Prepared,
     folder: &Folder,
-    processes: Arc<nemesis::ProcessJournal>,
-    clock: Clock,
+    context: Option<nemesis::Context>,
     company: Company,
     stop: watch::Receiver<bool>,
 ) -> Result<nemesis::Summary> {
-    let Some(environment) = &prepared.environment else {
+    let Some(context) = context else {
         return Ok(nemesis::Summary::default());
-    };
-    let context = nemesis::Context {
-        env: environment.clone(),
-        system: prepared.system.clone(),
-        clock,
-        processes,
-        impairments: Arc::default(),
     };
     let journal = nemesis::FaultJournal::create(folder.path())?;
     let changing = prepared.plan.faults.iter();
     let changing = changing.filter(|fault| !fault.settings.is_empty());
     let mut observer = Notes {
         company,
-        clock,
+        clock: context.clock,
         before: Vec::new(),
         changing: changing.map(|fault| fault.number).collect(),
     };

@@ -29,14 +29,11 @@ pub struct Judged {
 /// Judges and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`.
 /// Everything is read from the folder: what was not on disk is not judged.
 pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged> {
-    let stored = Stored::parse(&folder.read_spec()?, &folder.spec().display().to_string())?;
+    let stored = Stored::read(&folder)?;
     let history = read_history(&folder.history())?;
     progress.phase("judge", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;
-    let budget = Budget {
-        time: spec.check_time.0,
-        memory: spec.check_memory.0 as usize,
-    };
+    let budget = spec.check_budget();
     let began = Instant::now();
     let faults = folder.read_faults()?.items;
     let samples = folder.read_status()?.items;
@@ -47,10 +44,7 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
         false => Cow::Owned(history.clone().unanswered_within(&spans)),
     };
     let mut verdicts = verdicts(&judged, &checkers, budget);
-    if verdicts
-        .values()
-        .any(|verdict| verdict.valid == Validity::Invalid)
-    {
+    if any_invalid(&verdicts) {
         progress.phase("explain", "the smallest part that is wrong by itself");
         let left = Budget {
             time: time_of(&checkers, budget).saturating_sub(began.elapsed()),
@@ -100,11 +94,7 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
             end.min(recorded.marks.end) as f64 / 1e9
         ));
     }
-    if recorded
-        .verdicts
-        .values()
-        .any(|verdict| verdict.valid == Validity::Invalid)
-    {
+    if any_invalid(&recorded.verdicts) {
         super::faults::repeat_by_states(&mut recorded.run, &folder);
     }
     progress.phase("measure", "outages, recovery times, latency");
@@ -137,8 +127,7 @@ pub fn ledgers_of(stretch: &Stretch, whole: &Recorded) -> Vec<LedgerFigures> {
 }
 
 fn ledgers(part: &Recorded) -> Vec<LedgerFigures> {
-    let workloads: Vec<String> = part.run.workload.split('+').map(str::to_owned).collect();
-    super::workload::ledgers(&workloads, &part.history)
+    super::workload::ledgers(std::slice::from_ref(&part.run.workload), &part.history)
 }
 
 /// Writes what people and build servers read, and gives what people are told.
@@ -183,4 +172,8 @@ pub fn explain(
 /// Reads a history; an error names the file, line and column and is the user's to mend.
 pub fn read_history(path: &Path) -> Result<History> {
     History::from_path(path).map_err(Failure::usage)
+}
+
+fn any_invalid(verdicts: &BTreeMap<String, Verdict>) -> bool {
+    verdicts.values().any(|one| one.valid == Validity::Invalid)
 }

@@ -1,13 +1,12 @@
 //! The main phase and what follows it: clients, probes, status polls and the nemesis together; then healing, quiet,
 //! and the final reads.
 
-use super::background::Writers;
 use super::faults::{self, ActiveFaults};
 use super::replicas::{self, Noting, Object};
 use super::server_load::ServerLoad;
 use super::upkeep::Upkeep;
 use super::watchers::Watchers;
-use super::{online::Online, prefill, prepare::Prepared, ready};
+use super::{online::Online, prefill, prepare::Prepared, servers};
 use crate::exit::{Failure, Result};
 use crate::interpreter::{Clock, Interpreter, NemesisNote, Recorder};
 use crate::interrupt::Interrupt;
@@ -16,6 +15,7 @@ use crate::spec::stored::Stored;
 use crate::watch::recent::Recent;
 use checker::history::Header;
 use checker::{Budget, Validity, Verdict};
+use itertools::Itertools;
 use results::Folder;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,10 +52,9 @@ pub async fn run(
         upkeep.once().await;
         Ok::<_, Failure>(())
     };
-    let mut interrupted = interrupt.watch();
     tokio::select! {
         done = before => done?,
-        _ = interrupted.wait_for(|happened| *happened) => {}
+        () = interrupt.comes() => {}
     }
     let mut run = Underway::begin(prepared, folder, stored, progress, interrupt).await?;
     let began = Instant::now();
@@ -91,32 +90,6 @@ struct Underway<'a> {
     remarks: Vec<String>,
 }
 
-/// Who tells whom to stop. The load goes on for as long as there are faults, so that every recovery is watched under
-/// load; and the faults end when the user says so, or when nothing can be recorded any more.
-struct Stops {
-    load: watch::Sender<bool>,
-    faults: watch::Sender<bool>,
-    /// Carry the user's word, and that of the judgement, to the faults; they end with this.
-    _carriers: tokio::task::JoinSet<()>,
-}
-
-impl Stops {
-    fn new(run: &Underway<'_>) -> Self {
-        let (load, _) = watch::channel(false);
-        let (faults, _) = watch::channel(false);
-        let mut carriers = tokio::task::JoinSet::new();
-        carriers.spawn(pass_on(run.interrupt.watch(), faults.clone()));
-        if run.prepared.spec.fail_fast {
-            carriers.spawn(pass_on(run.violation.clone(), faults.clone()));
-        }
-        Self {
-            load,
-            faults,
-            _carriers: carriers,
-        }
-    }
-}
-
 impl<'a> Underway<'a> {
     async fn begin(
         prepared: &'a Prepared,
@@ -127,7 +100,8 @@ impl<'a> Underway<'a> {
     ) -> Result<Self> {
         let clock = Clock::start();
         let (notes, nemesis_notes) = mpsc::unbounded_channel();
-        let interpreter = interpreter(prepared, clock, nemesis_notes).await?;
+        let clients = prepared.clients(0..prepared.spec.clients).await?;
+        let interpreter = Interpreter::new(clock, clients, prepared.spec.deadline.0, nemesis_notes);
         let header = Header {
             version: 1,
             workload: prepared.workload.name().to_owned(),
@@ -165,40 +139,33 @@ impl<'a> Underway<'a> {
         let what = format!("{} clients, {planned} faults planned", spec.clients);
         self.progress.phase("load", &what);
         let active = ActiveFaults::default();
-        let shown = tokio::spawn(show(
-            self.progress.clone(),
-            clock,
-            spec.time.0,
-            self.interpreter.counts(),
-            active.clone(),
-            self.watchers.recent.clone(),
-            planned as u32,
-        ));
-        let stops = Stops::new(self);
+        // The load goes on for as long as there are faults, so that every recovery is watched under load. The faults end when
+        // the user or the judgement says so, or when nothing can be recorded any more.
+        let (stop_load, stop_faults) = (watch::Sender::new(false), watch::Sender::new(false));
+        let mut beside = tokio::task::JoinSet::new();
+        beside.spawn(self.show(active.clone()));
+        beside.spawn(pass_on(self.interrupt.watch(), stop_faults.clone()));
+        if spec.fail_fast {
+            beside.spawn(pass_on(self.violation.clone(), stop_faults.clone()));
+        }
         self.stored.marks.load_start = clock.now();
         self.stored.keep(self.folder).await?;
         // Writing it took its time.
         self.stored.marks.load_start = clock.now();
-        let mut load_stopped = stops.load.subscribe();
-        let background = Writers::start(self.prepared, &load_stopped)?;
+        let mut load_stopped = stop_load.subscribe();
+        let mut background = super::background::start(self.prepared);
         let operations = generator(self.prepared, &active, &self.watchers.recent);
         let mut generator = Noting(operations, &mut self.written);
         let faults = async {
-            let mut stopped = stops.faults.subscribe();
+            let mut stopped = stop_faults.subscribe();
             let company = faults::Company {
                 notes: self.notes.clone(),
                 active,
                 recent: self.watchers.recent.clone(),
             };
-            let summary = faults::run(
-                self.prepared,
-                self.folder,
-                processes,
-                clock,
-                company,
-                stopped.clone(),
-            )
-            .await;
+            let context = self.prepared.nemesis(clock, processes);
+            let stop = stopped.clone();
+            let summary = faults::run(self.prepared, self.folder, context, company, stop).await;
             // A run whose plan ends early, or that has none, lasts as long as it was asked to; unless nobody could know
             // how long its pauses are.
             let least = match self.prepared.plan.paces_itself() {
@@ -209,7 +176,8 @@ impl<'a> Underway<'a> {
                 () = tokio::time::sleep_until(clock.instant(least)) => {}
                 _ = stopped.wait_for(|stop| *stop) => {}
             }
-            stops.load.send_replace(true);
+            stop_load.send_replace(true);
+            background.shutdown().await;
             summary
         };
         let load = async {
@@ -218,13 +186,12 @@ impl<'a> Underway<'a> {
                 .run(&mut generator, &mut self.recorder, &mut load_stopped)
                 .await;
             if loaded.is_err() {
-                stops.faults.send_replace(true);
+                stop_faults.send_replace(true);
             }
             loaded
         };
         let (loaded, summary) = tokio::join!(load, faults);
-        background.finish().await;
-        shown.abort();
+        beside.abort_all();
         self.stored.marks.load_end = clock.now();
         self.stored.marks.all_healed = clock.now();
         self.stored.keep(self.folder).await?;
@@ -234,6 +201,36 @@ impl<'a> Underway<'a> {
         Ok(summary)
     }
 
+    /// Keeps the progress line up to date.
+    fn show(&self, active: ActiveFaults) -> impl Future<Output = ()> + use<> {
+        let (progress, recent) = (self.progress.clone(), self.watchers.recent.clone());
+        let (clock, counts) = (self.clock, self.interpreter.counts());
+        let total = self.prepared.spec.time.0;
+        let planned = self.prepared.plan.faults.len() as u32;
+        async move {
+            let mut before = 0;
+            let mut ticks = tokio::time::interval(REFRESH);
+            loop {
+                ticks.tick().await;
+                let counts = *counts.borrow();
+                let done = counts.ok + counts.fail + counts.info;
+                let (number, faults) = active.now();
+                progress.update(&Now {
+                    elapsed: Some(Duration::from_nanos(clock.now())),
+                    total: Some(total),
+                    ops_per_second: Some((done - before) as f64 / REFRESH.as_secs_f64()),
+                    ok: counts.ok,
+                    fail: counts.fail,
+                    info: counts.info,
+                    faults,
+                    fault_number: (planned > 0).then_some((number.min(planned), planned)),
+                    leader: recent.leader(),
+                });
+                before = done;
+            }
+        }
+    }
+
     /// Waits for the cluster to be whole, and then lets it be.
     async fn quiet(&mut self, summary: &nemesis::Summary) {
         let spec = &self.prepared.spec;
@@ -241,7 +238,7 @@ impl<'a> Underway<'a> {
             .phase("quiet", &format!("{} without faults", spec.quiet));
         self.remarks = remarks(summary);
         if self.prepared.environment.is_some()
-            && let Err(error) = ready::wait(self.prepared.system.as_ref(), RETURN, |why| {
+            && let Err(error) = servers::wait_ready(self.prepared.system.as_ref(), RETURN, |why| {
                 self.progress.note(why)
             })
             .await
@@ -268,26 +265,21 @@ impl<'a> Underway<'a> {
             tokio::time::sleep(FINALE).await;
             stop.send_replace(true);
         });
-        let Prepared {
-            spec,
-            system,
-            workload,
-            seed,
-            ..
-        } = self.prepared;
-        let mut nodes = self.prepared.nodes();
-        if system.servers().is_none() {
+        let (prepared, spec) = (self.prepared, &self.prepared.spec);
+        let mut nodes = prepared.nodes();
+        if prepared.system.servers().is_none() {
             nodes.truncate(1);
         }
-        let mut more = Vec::new();
-        for node in nodes.iter().skip(spec.clients) {
-            more.push(system.connect(node).await?);
-        }
+        let more = prepared.clients(spec.clients..nodes.len()).await?;
         if !more.is_empty() {
             self.stored.run.final_readers_from = Some(self.interpreter.add(more, spec.deadline.0));
         }
         let threads = spec.clients.max(nodes.len()) as u64;
-        let mut finale = EveryServer::new(workload.finale(*seed), nodes.len(), threads);
+        let mut finale = EveryServer::new(
+            prepared.workload.finale(prepared.seed),
+            nodes.len(),
+            threads,
+        );
         self.interpreter
             .run(&mut finale, &mut self.recorder, &mut stopped)
             .await?;
@@ -368,10 +360,7 @@ fn online(
     }
     let spec = &prepared.spec;
     let checkers = super::workload::checkers(&spec.workloads)?;
-    let budget = Budget {
-        time: spec.check_time.0,
-        memory: spec.check_memory.0 as usize,
-    };
+    let budget = spec.check_budget();
     Online::start(&checkers, budget, progress.clone(), violated)
         .map_err(|error| Failure::harness(format!("no thread for judging: {error}")))
 }
@@ -426,59 +415,5 @@ fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
 async fn pass_on(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<bool>) {
     if interrupted.wait_for(|happened| *happened).await.is_ok() {
         stop.send_replace(true);
-    }
-}
-
-async fn interpreter(
-    prepared: &Prepared,
-    clock: Clock,
-    notes: mpsc::UnboundedReceiver<NemesisNote>,
-) -> Result<Interpreter> {
-    let nodes = prepared.nodes();
-    let mut clients = Vec::new();
-    for thread in 0..prepared.spec.clients {
-        clients.push(
-            prepared
-                .system
-                .connect(&nodes[thread % nodes.len()])
-                .await?,
-        );
-    }
-    Ok(Interpreter::new(
-        clock,
-        clients,
-        prepared.spec.deadline.0,
-        notes,
-    ))
-}
-
-async fn show(
-    progress: Progress,
-    clock: Clock,
-    total: Duration,
-    counts: watch::Receiver<crate::interpreter::Counts>,
-    active: ActiveFaults,
-    recent: Recent,
-    planned: u32,
-) {
-    let mut before = 0;
-    let mut ticks = tokio::time::interval(REFRESH);
-    loop {
-        ticks.tick().await;
-        let counts = *counts.borrow();
-        let done = counts.ok + counts.fail + counts.info;
-        let (number, faults) = active.now();
-        progress.update(&Now {
-            elapsed: Some(Duration::from_nanos(clock.now())),
-            total: Some(total),
-            ops_per_second: Some((done - before) as f64 / REFRESH.as_secs_f64()),
-            ok: counts.ok,
-            fail: counts.fail,
-            info: counts.info,
-            faults,
-            fault_number: (planned > 0).then_some((number.min(planned), planned)),
-            leader: recent.leader(),
-        });
-        before = done;
     }
 }

@@ -15,11 +15,11 @@ mod plan;
 pub mod prefill;
 pub mod prepare;
 pub mod program;
-pub mod ready;
 mod record;
 mod replicas;
 mod server_checks;
 mod server_load;
+pub mod servers;
 pub mod session;
 mod upgrade;
 pub(crate) mod upkeep;
@@ -176,7 +176,7 @@ async fn deploy(
             processes.started(&servers.start(node.id()).await?)?;
         }
     }
-    Ok(ready::wait(prepared.system.as_ref(), READY, |why| progress.note(why)).await?)
+    Ok(servers::wait_ready(prepared.system.as_ref(), READY, |why| progress.note(why)).await?)
 }
 
 /// Copies the servers' logs into the run folder, unless they were written there. A log that is missing is worth

@@ -23,7 +23,7 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
             "nemesis: with the time divided by the stretch of {stretch}, {error}"
         )),
     })?;
-    plan.duration_ms = spec.time.0.as_millis() as u64;
+    plan.duration_ms = spec.time.millis();
     for fault in &mut plan.faults {
         for ms in [
             &mut fault.start_ms,

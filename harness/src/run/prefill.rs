@@ -6,6 +6,7 @@
 use super::prepare::Prepared;
 use crate::exit::Result;
 use crate::progress::Progress;
+use crate::spec::Span;
 use crate::spec::Spec;
 use checker::{Key, Op, Outcome, Value};
 use futures::future::try_join_all;
@@ -156,12 +157,7 @@ impl Writes {
             let (count, begun) = (self.count, self.begun.load(Ordering::Relaxed));
             let done = begun.saturating_sub(self.clients as u64).min(count);
             let left = (start.elapsed().as_secs() * (count - done)).checked_div(done);
-            let left = left.map(|left| {
-                format!(
-                    ", about {} left",
-                    humantime::format_duration(Duration::from_secs(left))
-                )
-            });
+            let left = left.map(|left| format!(", about {} left", Span(Duration::from_secs(left))));
             progress.show(format!(
                 "{done} of {count} writes{}",
                 left.unwrap_or_default()

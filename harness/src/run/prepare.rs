@@ -9,12 +9,15 @@ use crate::spec::{Setting, Size, Span, Spec};
 use crate::watch::requests::Requests;
 use futures::future::try_join_all;
 use nemesis::schedule::Schedule;
+use nemesis::{Clock, Context, ProcessJournal};
 use nemesis::{Kind, Plan, Surroundings};
 use results::{Folder, Marks, Method, Program, Run};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Client;
 use systems::System;
 use systems::described::{Described, Description};
 use testbed::disk::NO_DISKS;
@@ -144,6 +147,26 @@ async fn equip(
 impl Prepared {
     pub fn nodes(&self) -> Vec<NodeId> {
         (1..=self.spec.nodes).map(NodeId::numbered).collect()
+    }
+
+    /// The clients with these numbers, which are dealt to the nodes in turn.
+    pub(super) async fn clients(&self, numbers: Range<usize>) -> Result<Vec<Box<dyn Client>>> {
+        let (nodes, mut clients) = (self.nodes(), Vec::new());
+        for number in numbers {
+            clients.push(self.system.connect(&nodes[number % nodes.len()]).await?);
+        }
+        Ok(clients)
+    }
+
+    /// What faults work with; without an environment there is nothing to break.
+    pub(super) fn nemesis(&self, clock: Clock, processes: Arc<ProcessJournal>) -> Option<Context> {
+        Some(Context {
+            env: self.environment.clone()?,
+            system: self.system.clone(),
+            clock,
+            processes,
+            impairments: Arc::default(),
+        })
     }
 
     pub fn environment_name(&self) -> &str {

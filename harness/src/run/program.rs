@@ -5,6 +5,7 @@ use crate::spec::Spec;
 use results::Program;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
+use std::process::{Child, ExitStatus};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use systems::System;
@@ -45,15 +46,7 @@ pub fn sources(path: &Path) -> Option<String> {
         .stderr(Stdio::null())
         .spawn()
         .ok()?;
-    let end = Instant::now() + SAID_WITHIN;
-    while child.try_wait().ok()?.is_none() {
-        if Instant::now() >= end {
-            child.kill().ok()?;
-            child.wait().ok()?;
-            return None;
-        }
-        std::thread::sleep(LOOK);
-    }
+    wait(&mut child, SAID_WITHIN).ok()??;
     let mut said = String::new();
     let most = child.stdout.take()?.take(SAID_MOST);
     BufReader::new(most).read_line(&mut said).ok()?;
@@ -102,6 +95,19 @@ pub(super) fn beside(name: &str) -> Result<PathBuf> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::harness(format!("own program: {error}")))?;
     Ok(program.with_file_name(name))
+}
+
+/// How a child ended; `None`: not within the limit, so it was killed.
+pub(super) fn wait(child: &mut Child, limit: Duration) -> std::io::Result<Option<ExitStatus>> {
+    let end = Instant::now() + limit;
+    while child.try_wait()?.is_none() {
+        if Instant::now() >= end {
+            child.kill()?;
+            return child.wait().map(|_| None);
+        }
+        std::thread::sleep(LOOK);
+    }
+    child.try_wait()
 }
 
 #[cfg(test)]

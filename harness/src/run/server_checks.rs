@@ -44,11 +44,8 @@ pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Resul
     };
     let known = folder.read_faults()?.items;
     let mut fault = known.iter().map(|record| record.fault).max().unwrap_or(0);
-    let mut journal = None;
-    let servers = prepared.system.servers();
     for node in environment.nodes() {
-        let running = servers.and_then(|servers| servers.processes().get(node.id()));
-        let Some(process) = running else {
+        let Some(process) = super::servers::process(prepared.system.as_ref(), node.id()) else {
             continue;
         };
         match node.state(&process).await {
@@ -74,12 +71,8 @@ pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Resul
         tracing::error!(error, "a server that nobody had ended");
         let record =
             FaultRecord::of_exit(fault, time, node.id().to_string(), host.is_some(), error);
-        if journal.is_none() {
-            journal = Some(nemesis::FaultJournal::create(folder.path())?);
-        }
-        if let Some(journal) = &journal {
-            journal.append(&record).await?;
-        }
+        let journal = nemesis::FaultJournal::create(folder.path())?;
+        journal.append(&record).await?;
     }
     Ok(remarks)
 }

@@ -74,15 +74,8 @@ pub async fn rehearse(
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<()> {
-    let Some(env) = prepared.environment.clone() else {
+    let Some(ctx) = prepared.nemesis(Clock::start(), processes.clone()) else {
         return Ok(());
-    };
-    let ctx = Context {
-        impairments: Default::default(),
-        env,
-        system: prepared.system.clone(),
-        clock: Clock::start(),
-        processes: processes.clone(),
     };
     let (system, nodes, servers) = (prepared.system.as_ref(), prepared.nodes(), ctx.servers()?);
     let at_once = prepared

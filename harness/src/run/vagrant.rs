@@ -138,18 +138,9 @@ fn told(folder: &Path, args: &[&str], limit: Duration) -> Result<String> {
         }
         text
     });
-    let end = Instant::now() + limit;
-    let status = loop {
-        match child.try_wait()? {
-            Some(status) => break status,
-            None if Instant::now() >= end => {
-                child.kill()?;
-                child.wait()?;
-                return Err(Failure::harness(format!("{what}: no end after {limit:?}")));
-            }
-            None => std::thread::sleep(Duration::from_millis(20)),
-        }
-    };
+    let status = super::program::wait(&mut child, limit)?;
+    let status =
+        status.ok_or_else(|| Failure::harness(format!("{what}: no end after {limit:?}")))?;
     let text = reading.join().unwrap_or_default();
     match status.success() {
         true => Ok(text),

@@ -5,6 +5,7 @@
 
 use super::prepare::Prepared;
 use checker::{Key, Mop, Op, Outcome, Value};
+use futures::future::join_all;
 use std::time::Duration;
 use systems::Client;
 use tokio::task::JoinSet;
@@ -58,18 +59,10 @@ fn operations() -> [Op; 5] {
 }
 
 /// Asks all clients at the same time, so that each has a program, or a place in one, for itself.
-async fn all_answered(clients: &mut Vec<Box<dyn Client>>, op: &Op, deadline: Duration) -> bool {
-    let mut asked = JoinSet::new();
-    for mut client in clients.drain(..) {
-        let op = op.clone();
-        asked.spawn(async move { (client.invoke(&op, deadline).await, client) });
-    }
+async fn all_answered(clients: &mut [Box<dyn Client>], op: &Op, deadline: Duration) -> bool {
+    let outcomes = join_all(clients.iter_mut().map(|client| client.invoke(op, deadline))).await;
     let (mut served, mut silent) = (false, false);
-    while let Some(answered) = asked.join_next().await {
-        let Ok((outcome, client)) = answered else {
-            continue;
-        };
-        clients.push(client);
+    for outcome in outcomes {
         match outcome {
             Outcome::Ok(_) => served = true,
             Outcome::Fail(reason) | Outcome::Info(reason) => silent |= reason.code() == "timeout",

@@ -37,6 +37,10 @@ impl Stored {
         text::yaml::parse(text, origin).map_err(Failure::usage)
     }
 
+    pub fn read(folder: &Folder) -> Result<Self> {
+        Self::parse(&folder.read_spec()?, &folder.spec().display().to_string())
+    }
+
     pub fn yaml(&self) -> Result<String> {
         Ok(serde_yaml::to_string(self)?)
     }

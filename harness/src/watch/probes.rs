@@ -60,15 +60,8 @@ impl Prober {
         while !*stop.borrow() {
             tokio::time::sleep_until(self.clock.instant(intended)).await;
             let op = self.requests.op(position, count);
-            self.probe(
-                client.as_mut(),
-                &node,
-                &op,
-                intended,
-                Connection::Kept,
-                PATIENCE_KEPT.max(2 * self.system.late_after()),
-            )
-            .await;
+            self.probe(client.as_mut(), &node, &op, intended, Connection::Kept)
+                .await;
             intended += step.as_nanos() as u64;
             count += 1;
         }
@@ -93,14 +86,7 @@ impl Prober {
                     return;
                 };
                 prober
-                    .probe(
-                        client.as_mut(),
-                        &node,
-                        &op,
-                        intended,
-                        Connection::New,
-                        PATIENCE.max(2 * prober.system.late_after()),
-                    )
+                    .probe(client.as_mut(), &node, &op, intended, Connection::New)
                     .await;
             });
             while flying.try_join_next().is_some() {}
@@ -117,8 +103,12 @@ impl Prober {
         op: &Op,
         intended: u64,
         connection: Connection,
-        patience: Duration,
     ) {
+        let least = match connection {
+            Connection::Kept => PATIENCE_KEPT,
+            Connection::New => PATIENCE,
+        };
+        let patience = least.max(2 * self.system.late_after());
         let sent = self.clock.now();
         let outcome = client.invoke(op, patience).await;
         let done = self.clock.now();

@@ -241,10 +241,9 @@ async fn finish(command: &mut Command, interrupt: &Interrupt) -> Result<Output> 
     let child = command.stdin(Stdio::null()).process_group(0).spawn()?;
     let group = child.id().map(|id| Pid::from_raw(id as i32));
     let mut ended = std::pin::pin!(child.wait_with_output());
-    let mut interrupted = interrupt.watch();
     tokio::select! {
         output = &mut ended => return Ok(output?),
-        _ = interrupted.wait_for(|happened| *happened) => {}
+        () = interrupt.comes() => {}
     }
     if let Some(group) = group {
         // It may have ended just now.

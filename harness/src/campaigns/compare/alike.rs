@@ -119,7 +119,7 @@ pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
                 },
             }
         };
-        if end_ms(&fault) > spec.time.0.as_millis() as u64 {
+        if end_ms(&fault) > spec.time.millis() {
             break;
         }
         faults.push(fault);

@@ -170,7 +170,7 @@ impl Rounds {
     pub fn estimate(&self) -> String {
         let round = expected_time(&self.pair.a.spec) + expected_time(&self.pair.b.spec);
         let (least, most) = (self.repeats.unwrap_or(ENOUGH as u32), self.budget());
-        let time = |time: Duration| humantime::format_duration(Duration::from_secs(time.as_secs()));
+        let time = crate::spec::Span::whole_seconds;
         let planned = format!(
             "{least} rounds of two runs take about {}",
             time(round * least)

@@ -159,7 +159,7 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
         )));
     }
     let mut results = folder.read_results().map_err(Failure::usage)?;
-    let stored = Stored::parse(&folder.read_spec()?, &folder.spec().display().to_string())?;
+    let stored = Stored::read(&folder)?;
     let recoveries = match recoveries {
         true => curves(&folder, &results)?,
         false => Vec::new(),

@@ -17,8 +17,7 @@ const RESULT: &str = "smallest.json";
 
 /// The spec of the run with its faults as they were planned, under a name of its own.
 pub fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
-    let origin = folder.spec().display().to_string();
-    let Stored { run, .. } = Stored::parse(&folder.read_spec()?, &origin)?;
+    let run = Stored::read(folder)?.run;
     // As a repeat reads it: with the description that the run has kept.
     let mut spec = Spec::read(&folder.spec())?;
     spec.seed = Some(run.seed);

@@ -57,11 +57,7 @@ pub fn control_of(test: &str) -> String {
 }
 
 fn version(run: &Path) -> Option<String> {
-    let stored = Stored::parse(
-        &std::fs::read_to_string(run.join("spec.yaml")).ok()?,
-        "spec.yaml",
-    )
-    .ok()?;
+    let stored = Stored::read(&results::Folder::open(run).ok()?).ok()?;
     let mut facts = stored.run.machine.into_iter();
     facts
         .find(|(name, _)| name.starts_with("version of"))

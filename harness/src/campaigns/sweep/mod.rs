@@ -14,6 +14,7 @@ pub mod spec;
 
 use crate::exit::Result;
 use crate::run::session::Session;
+use crate::spec::Span;
 use grid::{Grid, Point};
 use maker::Maker;
 use queue::Task;
@@ -86,11 +87,10 @@ impl SweepEngine<'_> {
             let next = planner.next(&tasks);
             let left = planner.runs(tasks.clone());
             let time: Duration = left.iter().map(|load| maker.total(*load)).sum();
-            session.progress().note(&format!(
-                "sweep: {} runs left, {}",
-                left.len(),
-                humantime::format_duration(Duration::from_secs(time.as_secs()))
-            ));
+            let (runs, time) = (left.len(), Span::whole_seconds(time));
+            session
+                .progress()
+                .note(&format!("sweep: {runs} runs left, {time}"));
             session.progress().note(&format!(
                 "cell {} of {}, run {}: {}{}",
                 point.cell.number,

@@ -50,7 +50,7 @@ pub fn schedule(
         };
     };
     let (steady_within_ms, steady) = match sweep.is_shared() {
-        true => (Some(sweep.gap.0.as_millis() as u64), STEADY),
+        true => (Some(sweep.gap.millis()), STEADY),
         false => (None, sweep.gap.0),
     };
     let mut rng = workloads::seed::stream(seed, "sweep");

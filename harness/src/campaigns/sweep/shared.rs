@@ -318,7 +318,7 @@ impl<R: RngExt> Layout<'_, R> {
             number,
             start_ms: self.earliest.as_millis() as u64,
             duration_ms: lasts.as_millis() as u64,
-            steady_within_ms: Some(self.sweep.gap.0.as_millis() as u64),
+            steady_within_ms: Some(self.sweep.gap.millis()),
             settings,
             ..fault
         });

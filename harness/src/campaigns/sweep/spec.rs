@@ -207,7 +207,7 @@ impl SweepSpec {
 
     /// Checks what can be checked of the sweep itself; an error names the field.
     pub fn validate(&self) -> Result<()> {
-        let ms = |span: Span| span.0.as_millis() as u64;
+        let ms = Span::millis;
         let bounds = [
             ("recoveries", self.recoveries.into(), 1, 10_000),
             ("per_run", self.per_run.into(), 1, 100),

@@ -17,6 +17,7 @@ use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::Checked;
+use crate::run::servers;
 use crate::run::upkeep::Upkeep;
 use crate::run::{READY, background};
 use futures::future::{join_all, try_join_all};
@@ -288,28 +289,21 @@ impl Restarts {
 
     async fn start(&self, system: &dyn System) -> Result<()> {
         for node in self.environment.nodes() {
-            servers(system)?.start(node.id()).await?;
+            servers::of(system)?.start(node.id()).await?;
         }
         Ok(())
     }
 
     /// A server that has ended by itself is an error: the trial was not of the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
-        let processes = servers(system)?.processes();
+        let processes = servers::of(system)?.processes();
         for node in self.environment.nodes() {
             if let Some(ended) = processes.exit_report(node.id()).await {
                 return Err(ended.into());
             }
         }
-        let kills = self.environment.nodes().iter().map(|node| async {
-            if let Some(process) = processes.get(node.id()) {
-                node.signal(&process, Signal::Kill).await?;
-                node.await_state(&process, ProcessState::Gone, KILL_LIMIT)
-                    .await?;
-                processes.forget(node.id());
-            }
-            Ok::<_, Failure>(())
-        });
+        let nodes = self.environment.nodes().iter();
+        let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_LIMIT));
         try_join_all(kills).await.map(drop)
     }
 
@@ -329,7 +323,7 @@ impl Restarts {
 
     fn usage(&self, system: &dyn System) -> impl Iterator<Item = Usage> {
         let nodes = self.environment.nodes().iter();
-        nodes.filter_map(|node| Some(Usage::of(&system.servers()?.processes().get(node.id())?)))
+        nodes.filter_map(|node| Some(Usage::of(&servers::process(system, node.id())?)))
     }
 
     fn nodes(&self) -> Vec<NodeId> {
@@ -350,15 +344,6 @@ impl Restarts {
     fn path(&self, variant: usize, name: &str) -> PathBuf {
         self.folder.join(variant.to_string()).join(name)
     }
-}
-
-fn servers(system: &dyn System) -> Result<&dyn Servers> {
-    system.servers().ok_or_else(|| {
-        Failure::usage(format!(
-            "system {} has no servers to restart",
-            system.name()
-        ))
-    })
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {

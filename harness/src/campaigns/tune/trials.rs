@@ -11,6 +11,7 @@ use crate::campaigns::sweep::schedule::{self, QUIET};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
+use crate::run::servers;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use results::amounts::{count, duration};
@@ -52,10 +53,10 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
         Method::Restarts => {
             let mut restarts =
                 Restarts::open(session.environment(), engine.base.nodes, &states).await?;
-            let (mut interrupt, left) = (session.interrupt().watch(), trials.left());
+            let left = trials.left();
             let measured = tokio::select! {
                 measured = tokio::time::timeout(left, trials.measure(Some(&mut restarts))) => measured.ok(),
-                _ = interrupt.wait_for(|happened| *happened) => None,
+                () = session.interrupt().comes() => None,
             };
             restarts.close().await?;
             match measured {
@@ -247,10 +248,7 @@ impl Trials<'_> {
                 continue;
             };
             let checked = self.checked(variant)?;
-            let answers = checked
-                .system
-                .servers()
-                .map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
+            let answers = servers::answer_within(checked.system.as_ref());
             let limit = 2 * answers.max(Duration::from_secs_f64(
                 self.tuning.target.rto_ms.unwrap_or_default() / 1e3,
             ));
@@ -279,7 +277,7 @@ impl Trials<'_> {
                 .map(|(variant, time)| format!("{time} with {}", self.name(*variant))),
         );
         if !times.is_empty() {
-            let phase = format!("{} left; round {round}", self.left_in_words());
+            let phase = format!("{} left; round {round}", Span::whole_seconds(self.left()));
             self.session.progress().phase(&phase, &times.join("; "));
         }
         Ok(())
@@ -453,13 +451,10 @@ impl Trials<'_> {
         Duration::from_secs_f64(self.tuning.left_s().max(0.0))
     }
 
-    fn left_in_words(&self) -> humantime::FormattedDuration {
-        humantime::format_duration(Duration::from_secs(self.left().as_secs()))
-    }
-
     fn note(&self, what: &str) {
-        self.session
-            .progress()
-            .note(&format!("{} left; {what}", self.left_in_words()));
+        self.session.progress().note(&format!(
+            "{} left; {what}",
+            Span::whole_seconds(self.left())
+        ));
     }
 }

@@ -52,7 +52,7 @@ impl Case {
             ))
             .usage_at(run);
         }
-        let stored = Stored::parse(&folder.read_spec()?, &folder.spec().display().to_string())?;
+        let stored = Stored::read(&folder)?;
         let described = Some(folder.path().join("system.yaml")).filter(|path| path.exists());
         let description = described.map(|path| Description::open(&path)).transpose()?;
         let chosen = stored.spec.system_settings();

@@ -6,7 +6,7 @@
 use super::{Try, scratch::Scratch};
 use crate::commands::say;
 use crate::exit::{Failure, INVALID, Result, VALID};
-use crate::run::{ready, session};
+use crate::run::{servers, session};
 use crate::spec::Spec;
 use checker::history::jsonl::single;
 use checker::store::{self, Store};
@@ -46,10 +46,7 @@ pub fn run(args: &Try) -> Result<u8> {
         settings: spec.system_settings(),
     };
     let system = systems::by_name(&args.system, options).map_err(Failure::usage)?;
-    if system.servers().is_none() {
-        let name = system.name();
-        return Err(Failure::usage(format!("system {name} runs no servers")));
-    }
+    servers::of(system.as_ref())?;
     if !(1..=9).contains(&args.nodes) {
         return Err(Failure::usage("--nodes: 1 to 9 are possible"));
     }
@@ -238,24 +235,18 @@ impl Trial {
     }
 
     fn patience(&self) -> Duration {
-        self.servers()
-            .map_or(READY, |servers| servers.answers_within().max(READY))
-    }
-
-    fn servers(&self) -> Result<&dyn Servers> {
-        let servers = self.system.servers();
-        servers.ok_or_else(|| Failure::usage("it runs no servers"))
+        servers::answer_within(self.system.as_ref()).max(READY)
     }
 
     /// Starts the servers that don't run, and waits for the cluster.
     async fn start_missing(&self) -> Result<()> {
-        let servers = self.servers()?;
+        let servers = servers::of(self.system.as_ref())?;
         for node in self.environment.nodes() {
             if servers.processes().get(node.id()).is_none() {
                 servers.start(node.id()).await?;
             }
         }
-        Ok(ready::wait(self.system.as_ref(), READY, |why| eprintln!("{why}")).await?)
+        Ok(servers::wait_ready(self.system.as_ref(), READY, |why| eprintln!("{why}")).await?)
     }
 
     async fn leader(&self) -> Option<NodeId> {
@@ -274,14 +265,9 @@ impl Trial {
 
     /// Kills servers and sees that they are gone.
     async fn kill(&self, but: Option<&NodeId>) -> Result<()> {
-        let servers = self.servers()?;
         for node in self.environment.nodes() {
-            if Some(node.id()) != but
-                && let Some(process) = servers.processes().get(node.id())
-            {
-                node.signal(&process, Signal::Kill).await?;
-                node.await_state(&process, ProcessState::Gone, GONE).await?;
-                servers.processes().forget(node.id());
+            if Some(node.id()) != but {
+                servers::kill(self.system.as_ref(), node.as_ref(), GONE).await?;
             }
         }
         Ok(())

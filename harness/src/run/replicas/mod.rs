@@ -150,16 +150,12 @@ pub async fn compare(
     folder: &results::Folder,
     interrupt: &Interrupt,
 ) -> Result<Option<String>> {
+    let clients = prepared.clients(0..prepared.spec.nodes).await?;
     let mut replicas = Replicas {
         prepared,
-        clients: BTreeMap::new(),
+        clients: prepared.nodes().into_iter().zip(clients).collect(),
         copies: Copies::default(),
     };
-    for node in prepared.nodes() {
-        replicas
-            .clients
-            .insert(node.clone(), prepared.system.connect(&node).await?);
-    }
     let (mut open, began) = (Vec::new(), Instant::now());
     for object in objects
         .iter()
@@ -173,10 +169,7 @@ pub async fn compare(
                 .map(|found| (object, found)),
         );
     }
-    let limit = prepared
-        .system
-        .servers()
-        .map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
+    let limit = super::servers::answer_within(prepared.system.as_ref());
     let began = Instant::now();
     while !open.is_empty() && began.elapsed() < limit && !interrupt.happened() {
         replicas.note_applied(0).await;
@@ -196,11 +189,7 @@ pub async fn compare(
             );
         }
     }
-    let Replicas {
-        clients,
-        mut copies,
-        ..
-    } = replicas;
+    let (clients, mut copies) = (replicas.clients, replicas.copies);
     if interrupt.happened() {
         return Ok(Some("the run was interrupted".into()));
     }
