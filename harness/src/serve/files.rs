@@ -3,6 +3,7 @@
 use super::store::Name;
 use axum::body::{Body, Bytes};
 use axum::http::header::{self, HeaderValue};
+use axum::response::IntoResponse;
 use axum::response::Response;
 use futures::stream;
 use results::web::POLICY_OF_REPORTS;
@@ -30,21 +31,15 @@ pub fn answer(name: &Name, file: File, length: u64) -> Response {
         "html" => POLICY_OF_REPORTS,
         _ => POLICY_OF_FILES,
     };
-    let mut response = Response::new(Body::from_stream(parts(file, length)));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    headers.insert(
-        header::CONTENT_SECURITY_POLICY,
-        HeaderValue::from_static(policy),
-    );
-    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(length));
-    if name.starts_with("history.") {
-        headers.insert(
-            header::CONTENT_DISPOSITION,
-            HeaderValue::from_static("attachment"),
-        );
-    }
-    response
+    let headers = [
+        (header::CONTENT_TYPE, kind),
+        (header::CONTENT_SECURITY_POLICY, policy),
+        (header::CONTENT_LENGTH, &length.to_string()),
+    ];
+    let download = name
+        .starts_with("history.")
+        .then_some([(header::CONTENT_DISPOSITION, "attachment")]);
+    (headers, download, Body::from_stream(parts(file, length))).into_response()
 }
 
 fn parts(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result<Bytes>> {

@@ -58,21 +58,15 @@ pub async fn serve(
         .await
         .map_err(|error| Failure::usage(format!("--listen {address}: {error}")))?;
     began(listener.local_addr()?);
-    let (ending, mut ended) = tokio::sync::watch::channel(false);
-    let mut stop = ended.clone();
-    tokio::spawn(async move {
+    let (end, ended) = tokio::sync::oneshot::channel::<()>();
+    let server = axum::serve(listener, pages::router(store));
+    let server = server.with_graceful_shutdown(async { ended.await.unwrap_or_default() });
+    let overdue = async {
         tokio::select! {
             _ = interrupts.recv() => {}
             _ = terminations.recv() => {}
         }
-        ending.send_replace(true);
-    });
-    let server = axum::serve(listener, pages::router(store)).with_graceful_shutdown(async move {
-        // An error is the end of the task above, which is the end of all.
-        let _ = stop.wait_for(|ending| *ending).await;
-    });
-    let overdue = async {
-        let _ = ended.wait_for(|ending| *ending).await;
+        drop(end);
         tokio::time::sleep(ENDING).await;
     };
     tokio::select! {

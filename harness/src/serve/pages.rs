@@ -8,9 +8,11 @@ use super::{files, guard, writer};
 use crate::campaigns::compare::subject;
 use crate::run_store::Contents;
 use axum::Router;
+use axum::extract::FromRequestParts;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::routing::MethodRouter;
 use axum::routing::get;
 use results::suite::nights::NIGHTS;
 use results::web::collections::{self, Collection, Kind};
@@ -38,7 +40,7 @@ pub struct Shared {
     nights: Nights,
     tails: Tails,
     /// Comparisons read much: one at a time.
-    comparing: Semaphore,
+    comparing: tokio::sync::Mutex<()>,
 }
 
 pub fn router(store: Store) -> Router {
@@ -47,18 +49,18 @@ pub fn router(store: Store) -> Router {
         rows: Rows::default(),
         nights: Nights::default(),
         tails: Tails::default(),
-        comparing: Semaphore::new(1),
+        comparing: Default::default(),
     };
     Router::new()
-        .route("/", get(runs))
-        .route("/run/{*id}", get(one))
-        .route("/live/{*id}", get(growing))
+        .route("/", page(runs))
+        .route("/run/{*id}", page(one))
+        .route("/live/{*id}", page(growing))
         .route("/compare", get(compared))
-        .route("/nights", get(nights))
-        .route("/trend", get(over_time))
-        .route("/collections", get(all_collections))
-        .route("/collection/{*id}", get(one_collection))
-        .route("/files/{*path}", get(file))
+        .route("/nights", page(nights))
+        .route("/trend", page(over_time))
+        .route("/collections", page(all_collections))
+        .route("/collection/{*id}", page(one_collection))
+        .route("/files/{*path}", page(file))
         .route("/assets/{name}", get(asset))
         .fallback(|| async { missing("There is no such page.") })
         .layer(axum::middleware::from_fn(guard::guard))
@@ -66,10 +68,7 @@ pub fn router(store: Store) -> Router {
 }
 
 /// Why an answer is no page of what was asked for.
-struct Refusal {
-    status: StatusCode,
-    why: String,
-}
+struct Refusal(StatusCode, String);
 
 type Answer = Result<Response, Refusal>;
 
@@ -78,23 +77,18 @@ pub fn refused(status: StatusCode, why: &str) -> Response {
     (status, Html(web::refused(title, why))).into_response()
 }
 
-fn refusal(status: StatusCode, why: impl Into<String>) -> Refusal {
-    let why = why.into();
-    Refusal { status, why }
-}
-
 fn missing(why: &str) -> Refusal {
-    refusal(StatusCode::NOT_FOUND, why)
+    Refusal(StatusCode::NOT_FOUND, why.into())
 }
 
 fn unreadable(what: &str, error: std::io::Error) -> Refusal {
     let why = format!("{what} can't be read: {error}");
-    refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
+    Refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
 }
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        refused(self.status, &self.why)
+        refused(self.0, &self.1)
     }
 }
 
@@ -102,11 +96,18 @@ fn shown(page: String) -> Answer {
     Ok(Html(page).into_response())
 }
 
-/// Reads and draws on a thread that may wait for the disk.
+/// The route to a page, which is read and drawn on a thread that may wait for the disk.
+fn page<Asked>(make: fn(&Shared, Asked) -> Answer) -> MethodRouter<Arc<Shared>>
+where
+    Asked: FromRequestParts<Arc<Shared>> + Send + 'static,
+{
+    get(move |State(site): Site, asked: Asked| made(move || make(&site, asked)))
+}
+
 async fn made(make: impl FnOnce() -> Answer + Send + 'static) -> Answer {
     tokio::task::spawn_blocking(make).await.map_err(|error| {
         let why = format!("The page could not be made: {error}");
-        refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
+        Refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
     })?
 }
 
@@ -138,53 +139,44 @@ fn field<'a>(fields: &'a [(String, String)], name: &str) -> &'a str {
     found.map_or("", |(_, value)| value)
 }
 
-async fn runs(State(site): Site, Query(fields): Fields) -> Answer {
-    made(move || {
-        let store = site.store.root().display().to_string();
-        let filter = list::Filter::of(&fields);
-        shown(list::render(&site.all()?, &filter, &store))
-    })
-    .await
+fn runs(site: &Shared, Query(fields): Fields) -> Answer {
+    let store = site.store.root().display().to_string();
+    let filter = list::Filter::of(&fields);
+    shown(list::render(&site.all()?, &filter, &store))
 }
 
-async fn one(State(site): Site, Path(id): Path<String>) -> Answer {
-    made(move || {
-        let id = site.found(&id)?;
-        let row = site
-            .nights
-            .complete(&site.store, site.rows.one(&site.store, &id));
-        if row.state == RunState::Live {
-            return Ok(Redirect::to(&format!("/live/{id}")).into_response());
-        }
-        let results = match row.state {
-            RunState::Judged(_) => rows::results(&site.store, &id).ok(),
-            _ => None,
-        };
-        let files = site.store.files(&id);
-        shown(run::render(&row, results.as_ref(), &files))
-    })
-    .await
+fn one(site: &Shared, Path(id): Path<String>) -> Answer {
+    let id = site.found(&id)?;
+    let row = site
+        .nights
+        .complete(&site.store, site.rows.one(&site.store, &id));
+    if row.state == RunState::Live {
+        return Ok(Redirect::to(&format!("/live/{id}")).into_response());
+    }
+    let results = match row.state {
+        RunState::Judged(_) => rows::results(&site.store, &id).ok(),
+        _ => None,
+    };
+    let files = site.store.files(&id);
+    shown(run::render(&row, results.as_ref(), &files))
 }
 
-async fn growing(State(site): Site, Path(id): Path<String>) -> Answer {
-    made(move || {
-        let id = site.found(&id)?;
-        let row = site.rows.one(&site.store, &id);
-        let tail = site.tails.of(&id);
-        let mut tail = tail.lock();
-        tail.look(&site.store, &id)
-            .map_err(|error| unreadable("The run", error))?;
-        let planned =
-            rows::stored(&site.store, &id).map_or(0.0, |stored| stored.spec.time.0.as_secs_f64());
-        let circumstances = Circumstances {
-            planned_seconds: planned,
-            phase: phase(&site.store, &id, tail.follow.newest, planned),
-            bytes: tail.history_bytes,
-            bytes_read: tail.history_read(),
-        };
-        shown(live::render(&row, &tail.follow, &circumstances))
-    })
-    .await
+fn growing(site: &Shared, Path(id): Path<String>) -> Answer {
+    let id = site.found(&id)?;
+    let row = site.rows.one(&site.store, &id);
+    let tail = site.tails.of(&id);
+    let mut tail = tail.lock();
+    tail.look(&site.store, &id)
+        .map_err(|error| unreadable("The run", error))?;
+    let planned =
+        rows::stored(&site.store, &id).map_or(0.0, |stored| stored.spec.time.0.as_secs_f64());
+    let circumstances = Circumstances {
+        planned_seconds: planned,
+        phase: phase(&site.store, &id, tail.follow.newest, planned),
+        bytes: tail.history_bytes,
+        bytes_read: tail.history_read(),
+    };
+    shown(live::render(&row, &tail.follow, &circumstances))
 }
 
 /// What a run that goes on does, as far as its files tell.
@@ -201,14 +193,13 @@ fn phase(store: &Store, id: &Id, newest: u64, planned: f64) -> String {
 }
 
 async fn compared(State(site): Site, Query(fields): Fields) -> Answer {
-    let ending = |_| refusal(StatusCode::SERVICE_UNAVAILABLE, "The server is ending.");
-    let _turn = site.comparing.acquire().await.map_err(ending)?;
+    let _turn = site.comparing.lock().await;
     let shared = site.clone();
     made(move || comparison_of(&shared, &fields)).await
 }
 
 fn comparison_of(site: &Shared, fields: &[(String, String)]) -> Answer {
-    let wrong = |why: &str| refusal(StatusCode::BAD_REQUEST, why);
+    let wrong = |why: &str| Refusal(StatusCode::BAD_REQUEST, why.into());
     let found = site.found_all()?;
     let side = |name: &str| -> Result<Compared, Refusal> {
         let given = fields.iter().filter(|(field, _)| field == name);
@@ -262,6 +253,7 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> Answer {
 }
 
 /// What was ticked as one side: runs, and folders of runs such as sweeps and suites.
+#[derive(Default)]
 struct Compared {
     named: Vec<Id>,
     /// Those named and those in the folders named.
@@ -274,21 +266,15 @@ impl Compared {
         found: &Listing,
         given: impl Iterator<Item = &'a str>,
     ) -> Result<Self, Refusal> {
-        let mut compared = Self {
-            named: Vec::new(),
-            runs: Vec::new(),
-        };
+        let mut compared = Self::default();
         for text in given {
             let none = || missing("There is no such run. It may have been removed.");
             let id = Id::parse(text).ok_or_else(none)?;
             if site.store.run(&id).is_some() {
                 compared.runs.push(id.clone());
             } else {
-                let below = format!("{id}/");
-                let all = found.runs.iter();
-                let within = all.filter(|run| run.to_string().starts_with(&below));
                 let before = compared.runs.len();
-                compared.runs.extend(within.cloned());
+                compared.runs.extend(found.below(&id).cloned());
                 if compared.runs.len() == before {
                     return Err(none());
                 }
@@ -299,62 +285,50 @@ impl Compared {
     }
 }
 
-async fn over_time(State(site): Site, Query(fields): Fields) -> Answer {
-    made(move || {
-        let (name, metric) = (field(&fields, "name"), field(&fields, "metric"));
-        shown(trend::render(&site.all()?, name, metric))
-    })
-    .await
+fn over_time(site: &Shared, Query(fields): Fields) -> Answer {
+    let (name, metric) = (field(&fields, "name"), field(&fields, "metric"));
+    shown(trend::render(&site.all()?, name, metric))
 }
 
-async fn nights(State(site): Site, Query(fields): Fields) -> Answer {
-    made(move || {
-        let found = site.found_all()?;
-        let read = |id: &Id| site.nights.one(&site.store, id);
-        let mut folders: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
-        for id in found.collections.iter().rev() {
-            folders.entry(id.split().0).or_default().push(id);
-        }
-        let lasts = folders
-            .iter()
-            .filter_map(|(suite, ids)| Some((*suite, ids.iter().copied().find_map(read)?)));
-        let mut suites: Vec<_> = lasts.collect();
-        suites.sort_by(|(_, a), (_, b)| b.night.cmp(&a.night));
-        let suite = match field(&fields, "suite") {
-            "" => suites.first().map_or("", |(suite, _)| suite),
-            suite if folders.contains_key(suite) => suite,
-            _ => return Err(missing("There is no such suite. It may have been removed.")),
-        };
-        let all = folders.get(suite).into_iter().flatten().copied();
-        let all: Vec<_> = all.filter_map(read).take(NIGHTS).collect();
-        shown(web::nights::render(&suites, suite, &all))
-    })
-    .await
+fn nights(site: &Shared, Query(fields): Fields) -> Answer {
+    let found = site.found_all()?;
+    let read = |id: &Id| site.nights.one(&site.store, id);
+    let mut folders: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
+    for id in found.collections.iter().rev() {
+        folders.entry(id.split().0).or_default().push(id);
+    }
+    let lasts = folders
+        .iter()
+        .filter_map(|(suite, ids)| Some((*suite, ids.iter().copied().find_map(read)?)));
+    let mut suites: Vec<_> = lasts.collect();
+    suites.sort_by(|(_, a), (_, b)| b.night.cmp(&a.night));
+    let suite = match field(&fields, "suite") {
+        "" => suites.first().map_or("", |(suite, _)| suite),
+        suite if folders.contains_key(suite) => suite,
+        _ => return Err(missing("There is no such suite. It may have been removed.")),
+    };
+    let all = folders.get(suite).into_iter().flatten().copied();
+    let all: Vec<_> = all.filter_map(read).take(NIGHTS).collect();
+    shown(web::nights::render(&suites, suite, &all))
 }
 
-async fn all_collections(State(site): Site) -> Answer {
-    made(move || {
-        let found = site.found_all()?;
-        let ids = found.collections.iter();
-        let all: Vec<Collection> = ids.map(|id| collection(&site, id, &found)).collect();
-        shown(collections::render(&all))
-    })
-    .await
+fn all_collections(site: &Shared, (): ()) -> Answer {
+    let found = site.found_all()?;
+    let ids = found.collections.iter();
+    let all: Vec<Collection> = ids.map(|id| collection(site, id, &found)).collect();
+    shown(collections::render(&all))
 }
 
-async fn one_collection(State(site): Site, Path(id): Path<String>) -> Answer {
-    made(move || {
-        let found = site.found_all()?;
-        let id = Id::parse(&id)
-            .filter(|id| found.collections.contains(id))
-            .ok_or_else(|| missing("There is no such sweep or suite. It may have been removed."))?;
-        let one = collection(&site, &id, &found);
-        shown(match (&one.night, id.split().0) {
-            (None, _) | (_, "") => collections::one(&one),
-            (Some(night), suite) => web::nights::one(suite, night, one.report.is_some()),
-        })
+fn one_collection(site: &Shared, Path(id): Path<String>) -> Answer {
+    let found = site.found_all()?;
+    let id = Id::parse(&id)
+        .filter(|id| found.collections.contains(id))
+        .ok_or_else(|| missing("There is no such sweep or suite. It may have been removed."))?;
+    let one = collection(site, &id, &found);
+    shown(match (&one.night, id.split().0) {
+        (None, _) | (_, "") => collections::one(&one),
+        (Some(night), suite) => web::nights::one(suite, night, one.report.is_some()),
     })
-    .await
 }
 
 fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
@@ -377,13 +351,8 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
         "results.json",
         "compare.html",
     ];
-    let newest = files
-        .iter()
-        .filter_map(|name| store.metadata(id, name))
-        .map(|file| changed(&file))
-        .max();
+    let newest = store.newest(id, &files);
     let time = newest.and_then(|time| jiff::Timestamp::try_from(time).ok());
-    let below = format!("{id}/");
     Collection {
         id: id.to_string(),
         kind,
@@ -392,41 +361,34 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
         markdown: ["report.md", "summary.md", "compare.md"]
             .into_iter()
             .find(|name| store.metadata(id, name).is_some()),
-        runs: found
-            .runs
-            .iter()
-            .filter(|run| run.to_string().starts_with(&below))
-            .count(),
+        runs: found.below(id).count(),
         changed: time.map_or("-".into(), |time| {
             time.strftime("%Y-%m-%d %H:%M:%S").to_string()
         }),
     }
 }
 
-async fn file(State(site): Site, Path(path): Path<String>) -> Answer {
-    made(move || {
-        let opened = Name::split(&path).and_then(|(id, name)| {
-            let (file, metadata) = site.store.open(&id, &name).ok()?;
-            Some(files::answer(&name, file, metadata.len()))
-        });
-        let removed = || {
-            let run = Id::parse(path.strip_suffix("/report.html")?)?;
-            let policy = [(header::CONTENT_SECURITY_POLICY, web::POLICY_OF_REPORTS)];
-            let page = (
-                StatusCode::NOT_FOUND,
-                policy,
-                Html(web::removed(&run.to_string())),
-            );
-            site.store
-                .folder(&run)
-                .is_none()
-                .then(|| page.into_response())
-        };
-        opened
-            .or_else(removed)
-            .ok_or_else(|| missing("There is no such file, or it is none that is shown."))
-    })
-    .await
+fn file(site: &Shared, Path(path): Path<String>) -> Answer {
+    let opened = Name::split(&path).and_then(|(id, name)| {
+        let (file, metadata) = site.store.open(&id, &name).ok()?;
+        Some(files::answer(&name, file, metadata.len()))
+    });
+    let removed = || {
+        let run = Id::parse(path.strip_suffix("/report.html")?)?;
+        let policy = [(header::CONTENT_SECURITY_POLICY, web::POLICY_OF_REPORTS)];
+        let page = (
+            StatusCode::NOT_FOUND,
+            policy,
+            Html(web::removed(&run.to_string())),
+        );
+        site.store
+            .folder(&run)
+            .is_none()
+            .then(|| page.into_response())
+    };
+    opened
+        .or_else(removed)
+        .ok_or_else(|| missing("There is no such file, or it is none that is shown."))
 }
 
 async fn asset(Path(name): Path<String>) -> Answer {

@@ -120,6 +120,16 @@ pub struct Listing {
     pub collections: Vec<Id>,
 }
 
+impl Listing {
+    /// The runs in a folder.
+    pub fn below(&self, folder: &Id) -> impl Iterator<Item = &Id> {
+        let below = format!("{folder}/");
+        self.runs
+            .iter()
+            .filter(move |run| run.0.starts_with(&below))
+    }
+}
+
 impl Store {
     pub fn new(root: PathBuf) -> Self {
         Self { root }
@@ -159,6 +169,12 @@ impl Store {
     pub fn metadata(&self, id: &Id, name: &str) -> Option<Metadata> {
         let path = self.inside(&Path::new(&id.0).join(&Name::parse(name)?.0))?;
         fs::symlink_metadata(path).ok().filter(Metadata::is_file)
+    }
+
+    /// When the last of these files was changed.
+    pub fn newest(&self, id: &Id, names: &[&str]) -> Option<SystemTime> {
+        let files = names.iter().filter_map(|name| self.metadata(id, name));
+        files.map(|file| changed(&file)).max()
     }
 
     /// The files of a folder that are shown, with their lengths.

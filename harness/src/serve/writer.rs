@@ -46,11 +46,7 @@ pub fn silence(store: &Store, id: &Id) -> Duration {
         "faults.jsonl",
         "shakedown.log",
     ];
-    let newest = files
-        .iter()
-        .filter_map(|name| store.metadata(id, name))
-        .map(|file| changed(&file))
-        .max();
+    let newest = store.newest(id, &files);
     // A clock that was set back makes the newest file one of the future: that is not long ago.
     newest.map_or(Duration::MAX, |time| time.elapsed().unwrap_or_default())
 }
@@ -83,17 +79,14 @@ impl Header {
     /// Whether a folder of `/proc` is that of the process: its id is that of the innermost namespace.
     fn is(&self, process: &std::path::Path) -> bool {
         let read = |file: &str| fs::read_to_string(process.join(file)).unwrap_or_default();
-        // The name of the program may hold anything, so counting starts behind its parenthesis.
-        let stat = read("stat");
-        let after = stat.rsplit_once(')').map_or("", |(_, after)| after);
-        let mut fields = after.split_whitespace();
-        let alive = !matches!(fields.next(), None | Some("Z" | "X"));
-        let started = fields.nth(18).and_then(|ticks| ticks.parse::<u64>().ok());
+        let stat = testbed::process::stat::parse(&read("stat"));
+        let alive = stat.filter(|stat| !matches!(stat.state, 'Z' | 'X'));
         let namespaced = || {
             let status = read("status");
             let line = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
             line.and_then(|ids| ids.split_whitespace().last()?.parse::<u32>().ok())
         };
-        alive && started == Some(self.started) && namespaced() == Some(self.controller)
+        alive.is_some_and(|stat| stat.started == self.started)
+            && namespaced() == Some(self.controller)
     }
 }

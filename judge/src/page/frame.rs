@@ -28,6 +28,18 @@ pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) ->
         "default-src 'none'; style-src 'unsafe-inline'{}",
         scripts.unwrap_or_default()
     );
+    let head = html! {
+        // Nothing is loaded from anywhere, whatever a recorded text may say.
+        meta http-equiv="Content-Security-Policy" content=(policy);
+        title { (title) }
+        style { (PreEscaped(style())) }
+    };
+    let script = html! { @if let Some((script, _)) = script { script { (PreEscaped(script)) } } };
+    around(head, html! { (content) (script) })
+}
+
+/// Any page, with what it adds to the head.
+pub fn around(head: Markup, body: Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -35,15 +47,9 @@ pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) ->
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                // Nothing is loaded from anywhere, whatever a recorded text may say.
-                meta http-equiv="Content-Security-Policy" content=(policy);
-                title { (title) }
-                style { (PreEscaped(style())) }
+                (head)
             }
-            body {
-                (content)
-                @if let Some((script, _)) = script { script { (PreEscaped(script)) } }
-            }
+            body { (body) }
         }
     };
     page.into_string()

@@ -60,8 +60,7 @@ pub fn render(collections: &[Collection]) -> String {
                     } }
                     tbody { @for collection in shown {
                         tr data-run {
-                            td { (tick("base", collection)) }
-                            td { (tick("new", collection)) }
+                            (super::list::ticks(&collection.id, collection.runs > 0))
                             td { (collection.kind.word()) }
                             td { @if let Some((tone, word)) = collection.night.as_ref().map(verdict) { (badged(tone, word)) } }
                             td { a href={ "/collection/" (collection.id) } { (collection.id) } }
@@ -79,15 +78,6 @@ pub fn render(collections: &[Collection]) -> String {
         }
     };
     page("Sweeps and suites", Section::Collections, content)
-}
-
-fn tick(side: &str, collection: &Collection) -> Markup {
-    html! {
-        @if collection.runs > 0 { label.tick {
-            span.side aria-hidden="true" { (side) }
-            input type="checkbox" name=(side) value=(collection.id) aria-label={ (collection.id) " as " (side) };
-        } }
-    }
 }
 
 /// One of them, with its report in place.

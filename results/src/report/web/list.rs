@@ -155,19 +155,10 @@ fn table(rows: &[&Row]) -> Markup {
 
 fn line(row: &Row) -> Markup {
     let whole = matches!(row.state, State::Judged(_));
-    let tick = |side: &str| {
-        html! {
-            @if whole { label.tick {
-                span.side aria-hidden="true" { (side) }
-                input type="checkbox" name=(side) value=(row.id) aria-label={ (row.id) " as " (side) };
-            } }
-        }
-    };
     let figures = row.measured.as_ref();
     html! {
         tr data-run {
-            td { (tick("base")) }
-            td { (tick("new")) }
+            (ticks(&row.id, whole))
             td { (row.badge()) }
             td.title { a href={ "/run/" (row.id) } { (row.name) } @if let Some(seed) = row.seed { small { " seed " (seed) @if row.is_rerun { ", rerun" } } } }
             td { (row.began()) }
@@ -192,6 +183,18 @@ fn turn(filter: &Filter, number: usize, pages: usize) -> Markup {
                 span { "page " (number) " of " (pages) }
                 @if number < pages { a rel="next" href=(filter.address(number + 1)) { "Older" } }
             }
+        }
+    }
+}
+
+/// The two cells in which a run, or a folder of runs, is ticked for a comparison.
+pub(super) fn ticks(id: &str, can_be_compared: bool) -> Markup {
+    html! {
+        @for side in ["base", "new"] {
+            td { @if can_be_compared { label.tick {
+                span.side aria-hidden="true" { (side) }
+                input type="checkbox" name=(side) value=(id) aria-label={ (id) " as " (side) };
+            } } }
         }
     }
 }

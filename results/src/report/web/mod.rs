@@ -19,6 +19,7 @@ pub mod run;
 pub mod trend;
 
 use maud::{DOCTYPE, Markup, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The policy of every page made here: own style, own scripts, own pictures, nothing inline and nothing from
 /// elsewhere.
@@ -69,46 +70,38 @@ pub(crate) fn with_head(title: &str, place: Section, more: Markup, content: Mark
         ("Trend", "/trend", Section::Trend),
         ("Sweeps and suites", "/collections", Section::Collections),
     ];
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (title) " - shakedown" }
-                // An icon that is not there would be asked for again and again.
-                link rel="icon" href="data:,";
-                link rel="stylesheet" href="/assets/style.css";
-                script src="/assets/keys.js" defer {}
-                (more)
-            }
-            body {
-                a.skip href="#content" { "Skip to the content" }
-                div.bar { nav aria-label="Pages" {
-                    strong { "shakedown" }
-                    @for (name, target, there) in links {
-                        a href=(target) aria-current=[(there == place).then_some("page")] { (name) }
-                    }
-                    span.hint { kbd { "?" } " keys" }
-                } }
-                main #content tabindex="-1" { (content) }
-                dialog #keys aria-label="Keys" {
-                    h2 { "Keys" }
-                    dl.keys {
-                        @for (key, what) in [
-                            ("j, k", "next and previous run of the list"), ("Enter", "open the run"),
-                            ("b, n", "tick the run as base, as new"), ("c", "compare what is ticked"),
-                            ("/", "search"), ("?", "show or hide this"), ("Esc", "close, or leave the search"),
-                        ] { div { dt { kbd { (key) } } dd { (what) } } }
-                    }
-                    form method="dialog" { button { "Close" } }
-                }
-                footer { p { "shakedown " (env!("CARGO_PKG_VERSION")) ", pages of this machine only." } }
-            }
-        }
+    let head = html! {
+        title { (title) " - shakedown" }
+        // An icon that is not there would be asked for again and again.
+        link rel="icon" href="data:,";
+        link rel="stylesheet" href="/assets/style.css";
+        script src="/assets/keys.js" defer {}
+        (more)
     };
-    page.into_string()
+    let body = html! {
+        a.skip href="#content" { "Skip to the content" }
+        div.bar { nav aria-label="Pages" {
+            strong { "shakedown" }
+            @for (name, target, there) in links {
+                a href=(target) aria-current=[(there == place).then_some("page")] { (name) }
+            }
+            span.hint { kbd { "?" } " keys" }
+        } }
+        main #content tabindex="-1" { (content) }
+        dialog #keys aria-label="Keys" {
+            h2 { "Keys" }
+            dl.keys {
+                @for (key, what) in [
+                    ("j, k", "next and previous run of the list"), ("Enter", "open the run"),
+                    ("b, n", "tick the run as base, as new"), ("c", "compare what is ticked"),
+                    ("/", "search"), ("?", "show or hide this"), ("Esc", "close, or leave the search"),
+                ] { div { dt { kbd { (key) } } dd { (what) } } }
+            }
+            form method="dialog" { button { "Close" } }
+        }
+        footer { p { "shakedown " (env!("CARGO_PKG_VERSION")) ", pages of this machine only." } }
+    };
+    checker::page::frame::around(head, body)
 }
 
 /// Why there is no such page.
@@ -134,18 +127,12 @@ pub fn removed(run: &str) -> String {
 
 /// A value in an address, so that it stays one value.
 pub(crate) fn encoded(text: &str) -> String {
-    use std::fmt::Write as _;
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' => {
-                encoded.push(byte.into())
-            }
-            // Writing to a String can't fail.
-            _ => drop(write!(encoded, "%{byte:02X}")),
-        }
-    }
-    encoded
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'_')
+        .remove(b'.')
+        .remove(b'/');
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 #[cfg(test)]
