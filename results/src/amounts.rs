@@ -1,5 +1,8 @@
 //! Amounts as readers take them in: with their unit, and with the digits that matter.
 
+use itertools::Itertools;
+use std::collections::BTreeMap;
+
 /// A time, or a dash where there is none.
 pub(crate) fn optional(ms: Option<f64>) -> String {
     ms.map_or("-".to_owned(), duration)
@@ -65,6 +68,47 @@ pub fn several(n: usize, what: &str) -> String {
 /// A share, cut and not rounded: less than everything is never 100 %.
 pub fn percent(ratio: f64) -> String {
     format!("{:.2} %", (ratio * 1e4 + 1e-6).floor() / 1e2)
+}
+
+/// A number of things in a second.
+pub(crate) fn rate(value: f64) -> String {
+    format!("{}/s", count(value.round() as u64))
+}
+
+/// `312 ms (298 ms to 330 ms)`; the value alone where it has no range.
+pub(crate) fn ranged(
+    value: f64,
+    range: Option<(f64, f64)>,
+    text: impl Fn(f64) -> String,
+) -> String {
+    match range {
+        Some((low, high)) => format!("{} ({} to {})", text(value), text(low), text(high)),
+        None => text(value),
+    }
+}
+
+/// `checkpoint.every=1000 sync=always`.
+pub fn assigned(settings: &BTreeMap<String, String>, between: &str) -> String {
+    let assigned = |(name, value)| format!("{name}={value}");
+    settings.iter().map(assigned).join(between)
+}
+
+/// `a, b and c`; `None` of nothing.
+pub(crate) fn listed(names: &[String]) -> Option<String> {
+    Some(match names.split_last()? {
+        (one, []) => one.clone(),
+        (last, most) => format!("{} and {last}", most.join(", ")),
+    })
+}
+
+/// What is said in the place of a text that is empty.
+pub fn or_else(text: impl Into<String>, nothing: &str) -> String {
+    let text = text.into();
+    if text.is_empty() {
+        nothing.into()
+    } else {
+        text
+    }
 }
 
 #[cfg(test)]

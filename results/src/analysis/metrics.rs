@@ -5,6 +5,7 @@
 //! bound and no number: see [`Metric::reading`].
 
 use crate::amounts::{count, duration};
+use crate::analysis::measure::CheckpointFigures;
 use crate::analysis::measure::Results;
 use crate::analysis::measure::{Lane, Quantiles, Rpo};
 use crate::analysis::statistics::censored::{self, Reading};
@@ -140,11 +141,8 @@ const fn higher(
     number: fn(&Results) -> Option<f64>,
 ) -> Metric {
     Metric {
-        name,
-        unit,
         better: Better::Higher,
-        help,
-        source: Source::Number(number),
+        ..lower(name, unit, help, number)
     }
 }
 
@@ -198,11 +196,7 @@ fn probed_writes(results: &Results) -> Option<&Quantiles> {
 }
 
 fn load_seconds(results: &Results) -> Option<f64> {
-    let nanoseconds = results
-        .marks
-        .load_end
-        .checked_sub(results.marks.load_start)?;
-    (nanoseconds > 0).then_some(nanoseconds as f64 / 1e9)
+    Some(results.load_seconds()).filter(|seconds| *seconds > 0.0)
 }
 
 /// Of the service's outages, if there were probes to see them.
@@ -234,6 +228,11 @@ fn lost(results: &Results, of: fn(&Rpo) -> f64) -> Option<Reading> {
     let rpo = &results.rpo;
     rpo.measured
         .then_some(Reading::new(of(rpo), rpo.unread_lists > 0))
+}
+
+fn checkpoints(results: &Results) -> Option<&CheckpointFigures> {
+    let checkpoints = &results.checkpoints;
+    checkpoints.measured.then_some(&checkpoints.all)
 }
 
 /// In the order in which they are shown.
@@ -397,23 +396,13 @@ pub const ALL: &[Metric] = &[
         "checkpoints.bytes",
         Unit::Bytes,
         "bytes of checkpoints written by all servers",
-        |r| {
-            let checkpoints = &r.checkpoints;
-            checkpoints
-                .measured
-                .then_some(checkpoints.all.bytes_written as f64)
-        },
+        |r| Some(checkpoints(r)?.bytes_written as f64),
     ),
     lower(
         "checkpoints.longest_pause",
         Unit::Time,
         "longest time that taking a checkpoint stopped a server",
-        |r| {
-            let checkpoints = &r.checkpoints;
-            checkpoints
-                .measured
-                .then_some(checkpoints.all.longest_pause_us / 1e3)
-        },
+        |r| Some(checkpoints(r)?.longest_pause_us / 1e3),
     ),
     higher("ops.ok", Unit::Count, "operations that happened", |r| {
         Some(r.ops.ok as f64)

@@ -58,6 +58,12 @@ impl Reading {
         }
     }
 
+    /// What was cut off comes last, since nothing is known of how much longer it took.
+    pub(crate) fn order(self, other: Self) -> std::cmp::Ordering {
+        let ended_first = other.is_exact().cmp(&self.is_exact());
+        ended_first.then(self.known().total_cmp(&other.known()))
+    }
+
     /// The same in another unit.
     pub fn map(self, of: impl FnOnce(f64) -> f64) -> Self {
         match self {

@@ -132,12 +132,8 @@ impl Problem {
             kind => format!(" type=\"{kind}\""),
         };
         let head = format!("<{element}{kind} message=\"{}\"", escape(&self.message));
-        let text = if self.text.is_empty() {
-            &self.message
-        } else {
-            &self.text
-        };
-        format!("{head}>{}</{element}>", lines(text))
+        let text = crate::amounts::or_else(&self.text, &self.message);
+        format!("{head}>{}</{element}>", lines(&text))
     }
 }
 

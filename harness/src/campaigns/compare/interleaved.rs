@@ -248,11 +248,10 @@ impl Rounds {
         );
         comparison.left_out.extend_from_slice(&self.left_out);
         for (side, variant) in [("base", &self.pair.a), ("new", &self.pair.b)] {
-            let settings = variant.checked()?.settings();
-            let said = Vec::from_iter(settings.iter().map(|(key, value)| format!("{key}={value}")));
+            let said = results::amounts::assigned(&variant.checked()?.settings(), ", ");
             comparison
                 .conditions
-                .insert(format!("settings of {side}"), said.join(", "));
+                .insert(format!("settings of {side}"), said);
         }
         Ok(comparison)
     }

@@ -9,6 +9,7 @@ use crate::exit::{Failure, Result};
 use crate::run::judge::{judge_stretch, read_history};
 use crate::run_store::{self, Contents};
 use crate::spec::stored::{self, Stored};
+use itertools::Itertools;
 use results::Folder;
 use results::compare::aligned::{self, Aligned};
 use results::compare::circumstances::{BOOTS, MACHINE};
@@ -109,22 +110,15 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     };
     let whole = entry(path, false, &Origin::Own)?;
     let folder = Folder::open(path).map_err(Failure::usage)?;
-    let history = read_history(&folder.history())?;
-    let recorded = folder
-        .recorded(&whole.results, history)
-        .map_err(Failure::usage)?;
+    let recorded = recorded(&folder, &whole.results)?;
     let of_cell = |served: &Served| {
         let (part, mut results) = judge_stretch(&served.stretch, &recorded, &whole.results);
         results.run.name = served.cell.scenario.to_string();
         let mut circumstances = whole.circumstances.clone();
         // How long it lasted was drawn with the moments of its faults.
         circumstances.remove("time");
-        let kinds: BTreeSet<&str> = results.faults.iter().map(|f| f.kind.as_str()).collect();
-        let kinds = match kinds.is_empty() {
-            true => "none".to_owned(),
-            false => Vec::from_iter(kinds).join("+"),
-        };
-        circumstances.insert("faults".into(), kinds);
+        let kinds = results.faults.iter().map(|fault| &fault.kind);
+        circumstances.insert("faults".into(), faults(kinds));
         let mut subject = whole.subject.clone();
         subject.retain(|name, _| !served.varied.contains(name));
         // Fields of the test are among the circumstances already.
@@ -160,8 +154,8 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     }
     let mut results = folder.read_results().map_err(Failure::usage)?;
     let stored = Stored::read(&folder)?;
-    let recoveries = match recoveries {
-        true => curves(&folder, &results)?,
+    let recoveries = match recoveries && !results.faults.is_empty() && folder.history().exists() {
+        true => aligned::recoveries(&recorded(&folder, &results)?),
         false => Vec::new(),
     };
     let mut circumstances = circumstances(&stored)?;
@@ -179,13 +173,9 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     })
 }
 
-fn curves(folder: &Folder, results: &results::Results) -> Result<Vec<Aligned>> {
-    if results.faults.is_empty() || !folder.history().exists() {
-        return Ok(Vec::new());
-    }
+fn recorded(folder: &Folder, results: &results::Results) -> Result<results::Recorded> {
     let history = read_history(&folder.history())?;
-    let recorded = folder.recorded(results, history).map_err(Failure::usage)?;
-    Ok(aligned::recoveries(&recorded))
+    folder.recorded(results, history).map_err(Failure::usage)
 }
 
 fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
@@ -220,13 +210,7 @@ fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
             .iter()
             .any(|said| said.starts_with(&missing))
     });
-    kinds.sort();
-    kinds.dedup();
-    let faults = match kinds.is_empty() {
-        true => "none".to_owned(),
-        false => kinds.join("+"),
-    };
-    named.insert("faults".into(), faults);
+    named.insert("faults".into(), faults(kinds.iter()));
     Ok(named)
 }
 
@@ -255,6 +239,10 @@ fn plain(value: &serde_json::Value) -> String {
         serde_json::Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join("+"),
         other => other.to_string(),
     }
+}
+
+fn faults<'a>(kinds: impl Iterator<Item = &'a String>) -> String {
+    results::amounts::or_else(kinds.sorted().dedup().join("+"), "none")
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ pub use sweeps::sweep;
 
 use crate::exit::{At as _, Failure, Result};
 use crate::run_store::{self, Contents};
+use itertools::Itertools;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -82,11 +83,8 @@ fn in_words(machine: &[(String, String)]) -> String {
     let of = |name: &str| machine.iter().find(|(known, _)| known == name);
     let cores = of("cores").map(|(_, cores)| format!("{cores} cores"));
     let processor = of("processor").map(|(_, processor)| processor.clone());
-    let words: Vec<String> = cores.into_iter().chain(processor).collect();
-    match words.is_empty() {
-        true => "an unknown machine".to_owned(),
-        false => words.join(", "),
-    }
+    let words = cores.into_iter().chain(processor).join(", ");
+    results::amounts::or_else(words, "an unknown machine")
 }
 
 #[cfg(test)]

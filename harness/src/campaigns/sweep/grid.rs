@@ -241,13 +241,9 @@ fn texts(with: &BTreeMap<String, crate::spec::Setting>) -> BTreeMap<String, Stri
 
 /// `kill-leader, checkpoint.every=100 sync=always`.
 pub fn title(scenario: Scenario, settings: &BTreeMap<String, String>) -> String {
-    let settings: Vec<String> = settings
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
     match settings.is_empty() {
         true => scenario.to_string(),
-        false => format!("{scenario}, {}", settings.join(" ")),
+        false => format!("{scenario}, {}", results::amounts::assigned(settings, " ")),
     }
 }
 

@@ -56,15 +56,10 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
 
 /// How far the 95 % interval of a cell's mean reaches to one side, as a share of the mean.
 pub fn reach(cell: &Cell, done: &[Repeat]) -> f64 {
-    let scenario = cell.scenario;
-    let measure = match scenario.takes_service() {
-        true => Measure::Service,
-        false => Measure::Restart,
-    };
+    let measure = cell.scenario.measure();
     let of = |repeat: &&Repeat| repeat.cell == cell.number;
-    let recoveries = done.iter().filter(of).flat_map(|one| &one.recoveries);
-    let waited: Vec<_> = recoveries.filter_map(|one| measure.of(one)).collect();
-    let summary = Summary::of(&waited);
+    let waited = done.iter().filter(of).flat_map(|one| one.waited(measure));
+    let summary = Summary::of(&Vec::from_iter(waited));
     let known = summary
         .mean_ms
         .zip(summary.mean_low_ms.zip(summary.mean_high_ms));

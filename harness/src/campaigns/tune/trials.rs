@@ -14,6 +14,7 @@ use crate::run::prepare::{self, Checked};
 use crate::run::servers;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
+use results::amounts::{assigned, or_else};
 use results::amounts::{count, duration};
 use results::sweep::Interval;
 use results::sweep::{Cell, Durability, Repeat, Scenario};
@@ -435,16 +436,10 @@ impl Trials<'_> {
     }
 
     fn name(&self, variant: usize) -> String {
-        let changes = Vec::from_iter(
-            self.cell(variant)
-                .settings
-                .iter()
-                .map(|(key, value)| format!("{key}={value}")),
-        );
-        match changes.is_empty() {
-            true => "today's settings".into(),
-            false => changes.join(", "),
-        }
+        or_else(
+            assigned(&self.cell(variant).settings, ", "),
+            "today's settings",
+        )
     }
 
     fn left(&self) -> Duration {

@@ -1,6 +1,7 @@
 //! What must be alike before two figures are held against each other, and what is the point of doing so.
 
 use super::Entry;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,12 +83,9 @@ fn differences(
         .flat_map(|entry| of(entry).keys())
         .filter(|name| *name != BOOTS)
         .collect();
-    let values = |side: &[&Entry], name: &String| -> BTreeSet<String> {
-        let value = |entry: &&Entry| of(entry).get(name).cloned();
-        let named = side
-            .iter()
-            .map(|e| value(e).unwrap_or_else(|| "default".into()));
-        named.collect()
+    let values = |side: &[&Entry], name: &String| {
+        let value = |entry: &&Entry| of(entry).get(name).cloned().unwrap_or("default".into());
+        BTreeSet::from_iter(side.iter().map(value))
     };
     let both = names
         .into_iter()
@@ -96,13 +94,8 @@ fn differences(
     both.filter(|(_, base, new)| base != new || base.len() > 1)
         .map(|(name, base, new)| Difference {
             name: name.clone(),
-            base: listed(&base),
-            new: listed(&new),
+            base: base.iter().join(" or "),
+            new: new.iter().join(" or "),
         })
         .collect()
-}
-
-fn listed(values: &BTreeSet<String>) -> String {
-    let values: Vec<&str> = values.iter().map(String::as_str).collect();
-    values.join(" or ")
 }

@@ -8,18 +8,14 @@ use super::Entry;
 use super::circumstances::MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) struct Matched<'a> {
-    pub pairs: Vec<Pair<'a>>,
-    pub left_out: Vec<String>,
-}
-
 pub(super) struct Pair<'a> {
     pub name: String,
     pub base: Vec<&'a Entry>,
     pub new: Vec<&'a Entry>,
 }
 
-pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> Matched<'a> {
+/// With what has no partner, a sentence each.
+pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> (Vec<Pair<'a>>, Vec<String>) {
     let varied: BTreeSet<String> = varied(base).union(&varied(new)).cloned().collect();
     if varied.is_empty() {
         let pair = Pair {
@@ -27,15 +23,12 @@ pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> Matched<'a> {
             base: base.iter().collect(),
             new: new.iter().collect(),
         };
-        return Matched {
-            pairs: vec![pair],
-            left_out: Vec::new(),
-        };
+        return (vec![pair], Vec::new());
     }
-    let (mut ours, mut theirs) = (groups(base, &varied), groups(new, &varied));
+    let (ours, mut theirs) = (groups(base, &varied), groups(new, &varied));
     let mut pairs = Vec::new();
     let mut left_out = Vec::new();
-    for (name, base) in std::mem::take(&mut ours) {
+    for (name, base) in ours {
         match theirs.remove(&name) {
             Some(new) => pairs.push(Pair { name, base, new }),
             None => left_out.push(format!("{name}: only in the base")),
@@ -46,7 +39,7 @@ pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> Matched<'a> {
             .keys()
             .map(|name| format!("{name}: only in the new runs")),
     );
-    Matched { pairs, left_out }
+    (pairs, left_out)
 }
 
 fn marks(entry: &Entry) -> BTreeMap<String, String> {

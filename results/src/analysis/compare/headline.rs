@@ -1,6 +1,7 @@
 //! The five measures that a comparison leads with, and which side is better at them.
 
 use super::{Comparison, Entry, Group, Row, Side, Verdict};
+use crate::amounts::listed;
 use crate::analysis::metrics::{Metric, value};
 use crate::analysis::statistics::family::Design;
 use crate::analysis::trials::{Effect, Finding};
@@ -195,10 +196,7 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
                 group.rows.len()
             ));
         }
-        clauses.extend(praises.pop().map(|last| match praises.is_empty() {
-            true => format!("{} {last}", names[side]),
-            false => format!("{} {} and {last}", names[side], praises.join(", ")),
-        }));
+        clauses.extend(listed(&praises).map(|praises| format!("{} {praises}", names[side])));
     }
     match clauses.join("; ") {
         said if said.is_empty() => format!(

@@ -21,6 +21,7 @@ use aligned::{Aligned, Overlay};
 use checker::Validity;
 use circumstances::Difference;
 use environments::{Environments, Found};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -129,15 +130,9 @@ impl std::fmt::Display for Tally {
             (self.not_judged, "not judged"),
             (self.not_comparable, "not comparable"),
         ];
-        let said: Vec<String> = counts
-            .iter()
-            .filter(|(count, _)| *count > 0)
-            .map(|(count, word)| format!("{count} {word}"))
-            .collect();
-        match said.is_empty() {
-            true => f.write_str("no measure on both sides"),
-            false => f.write_str(&said.join(", ")),
-        }
+        let seen = counts.iter().filter(|(count, _)| *count > 0);
+        let said = seen.map(|(n, word)| format!("{n} {word}")).join(", ");
+        f.write_str(&crate::amounts::or_else(said, "no measure on both sides"))
     }
 }
 
@@ -175,7 +170,7 @@ pub fn compare(base: &Side, new: &Side, intended: bool) -> Comparison {
 
 /// The same with another chance of a false alarm than [`ALPHA`].
 pub fn compare_at(base: &Side, new: &Side, intended: bool, in_all: f64) -> Comparison {
-    let grouping::Matched { pairs, left_out } = grouping::matched(&base.runs, &new.runs);
+    let (pairs, left_out) = grouping::matched(&base.runs, &new.runs);
     // One false alarm in the whole comparison, so each group has its share.
     let alpha = in_all / pairs.len().max(1) as f64;
     let groups = pairs.iter().map(|pair| group(pair, intended, alpha));

@@ -191,18 +191,13 @@ impl Compared<'_> {
     /// What is compared: the values, or, where recoveries were cut off, by how many of the others each run is
     /// certainly exceeded or exceeds them.
     fn scaled(&self) -> (Vec<Option<f64>>, Vec<Option<f64>>) {
-        let exact = |side: &[Option<Reading>]| -> Vec<Option<f64>> {
-            side.iter()
-                .map(|reading| reading.and_then(Reading::exact))
-                .collect()
+        let all = [&self.base[..], &self.new].concat();
+        let mut base = match self.is_exact() {
+            true => all.iter().map(|one| one.map(Reading::known)).collect(),
+            false => censored::scores(&all),
         };
-        if self.is_exact() {
-            return (exact(&self.base), exact(&self.new));
-        }
-        let all: Vec<Option<Reading>> = self.base.iter().chain(&self.new).copied().collect();
-        let mut scores = censored::scores(&all);
-        let new = scores.split_off(self.base.len());
-        (scores, new)
+        let new = base.split_off(self.base.len());
+        (base, new)
     }
 
     fn measure(&self) -> Measure {
@@ -211,31 +206,17 @@ impl Compared<'_> {
     }
 
     fn refusal(&self, alpha: f64) -> Option<String> {
-        let (base, new) = (present(&self.base), present(&self.new));
-        match (base.len(), new.len()) {
+        let (base, new) = (present(&self.base).len(), present(&self.new).len());
+        let (ours, theirs) = self.sides();
+        let (ours, theirs) = (ours.len(), theirs.len());
+        match (base, new) {
             (0, _) => Some("the base does not have it".into()),
             (_, 0) => Some("the new runs do not have it".into()),
-            (base, new) => {
-                let (ours, theirs) = (self.usable(base), self.usable(new));
-                too_few(ours, theirs, self.design, alpha).map(|_| match self.design {
-                    Design::Free => format!("too few runs have it: {base} and {new}"),
-                    Design::Paired => format!("too few pairs have it: {ours}"),
-                })
-            }
+            _ => too_few(ours, theirs, self.design, alpha).map(|_| match self.design {
+                Design::Free => format!("too few runs have it: {base} and {new}"),
+                Design::Paired => format!("too few pairs have it: {ours}"),
+            }),
         }
-    }
-
-    /// How many values of a side with so many count: of pairs only the whole ones.
-    fn usable(&self, present: usize) -> usize {
-        match self.design {
-            Design::Free => present,
-            Design::Paired => self.pairs().count(),
-        }
-    }
-
-    fn pairs(&self) -> impl Iterator<Item = (Reading, Reading)> {
-        let both = self.base.iter().zip(&self.new);
-        both.filter_map(|(base, new)| Some(((*base)?, (*new)?)))
     }
 
     /// Both sides as they are compared, on one scale; of pairs only the whole ones.

@@ -8,7 +8,7 @@ use checker::history::faults::{FaultColor, FaultRecord, FaultTraits, Step};
 use serde::{Deserialize, Serialize};
 
 /// One fault from its first step to its last. Times are nanoseconds since the start.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct FaultLife {
     pub id: u32,
     pub kind: String,
@@ -108,19 +108,8 @@ impl FaultLife {
             variant: record.variant.clone(),
             targets: record.targets.clone(),
             leader: record.leader.clone(),
-            hit_leader: false,
-            hit_majority: false,
             intend: record.time,
-            effective: None,
-            heal: None,
-            healed: None,
-            error: None,
-            proof: Default::default(),
-            healed_proof: Default::default(),
-            window_end: 0,
-            next: None,
-            together: Vec::new(),
-            already_hit: Vec::new(),
+            ..Self::default()
         }
     }
 

@@ -3,6 +3,7 @@
 use super::faults::{FaultLife, FaultSummary};
 use super::{Ops, returns};
 use crate::amounts::count;
+use crate::amounts::several;
 use crate::records::recorded::Recorded;
 use checker::history::faults::RUN_STOPPED;
 use checker::{Validity, Verdict};
@@ -51,20 +52,12 @@ pub fn overall_reason(
         return "no checker judged the run".into();
     }
     let effective = faults.iter().filter(|fault| fault.effective).count();
-    let checks = counted(verdicts.len(), "check");
+    let checks = several(verdicts.len(), "check");
     match effective {
         0 => format!("{checks} passed; no fault was injected"),
         1 => format!("{checks} passed through 1 fault, shown to have taken effect"),
         n => format!("{checks} passed through {n} faults, each shown to have taken effect"),
     }
-}
-
-fn counted(n: usize, what: &str) -> String {
-    format!(
-        "{} {what}{}",
-        count(n as u64),
-        if n == 1 { "" } else { "s" }
-    )
 }
 
 pub(super) fn gates(
@@ -133,7 +126,7 @@ fn faults_injected(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
             0 => "no fault was asked for".into(),
             _ => format!(
                 "{effective} of {} asked for took effect",
-                counted(asked as usize, "fault")
+                several(asked as usize, "fault")
             ),
         },
     }
@@ -164,7 +157,7 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
         0 => "no lag fault was injected".to_owned(),
         n => format!(
             "{}, each ended in an InstallSnapshot",
-            counted(n, "lag fault")
+            several(n, "lag fault")
         ),
     };
     let plain = lags.filter(|life| returns::images(recorded, lives, life) == 0);
@@ -176,7 +169,7 @@ fn probes_recorded(recorded: &Recorded) -> Gate {
     let probes = recorded.probes.len();
     Gate {
         passed: probes > 0,
-        reason: format!("{} recorded", counted(probes, "probe")),
+        reason: format!("{} recorded", several(probes, "probe")),
     }
 }
 

@@ -126,7 +126,7 @@ pub(super) fn milestones(
         // Nothing failed on this kind of connection, though it did on another.
         Some(0.0) => Err("no such request failed because of it".to_owned()),
         Some(after) => Ok(after),
-        None if rto.censored.iter().any(|c| c == name) => Err(format!(
+        None if rto.cut_off(name) => Err(format!(
             "not within {:.0} ms, when the next fault took effect or the run ended",
             rto.window_ms
         )),

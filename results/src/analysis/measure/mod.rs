@@ -87,7 +87,7 @@ pub struct Ops {
 /// Measures a run and judges it as a whole.
 pub fn measure(recorded: &Recorded) -> Results {
     let lives = faults::lives(recorded);
-    let ops = ops(recorded);
+    let ops = Ops::of(&recorded.history.events);
     let faults = faults::summaries(recorded, &lives);
     let mut run = recorded.run.clone();
     run.not_exercised = exercise::not_exercised(recorded, &faults);
@@ -125,6 +125,11 @@ impl Results {
         Ok(results)
     }
 
+    /// Length of the load phase.
+    pub fn load_seconds(&self) -> f64 {
+        self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
+    }
+
     fn sum_up_faults(&mut self) {
         self.rto = rto::report(&self.observed());
         self.onset = onset::by_kind(&self.faults);
@@ -158,20 +163,22 @@ impl Stretch {
     }
 }
 
-fn ops(recorded: &Recorded) -> Ops {
-    let mut ops = Ops::default();
-    let mut invoked = 0;
-    for event in &recorded.history.events {
-        match event.phase {
-            Phase::Invoke => invoked += 1,
-            Phase::Ok(_) => ops.ok += 1,
-            Phase::Fail(_) => ops.fail += 1,
-            Phase::Info(_) => ops.info += 1,
+impl Ops {
+    fn of<'a>(events: impl IntoIterator<Item = &'a checker::Event>) -> Self {
+        let mut ops = Ops::default();
+        let mut invoked = 0;
+        for event in events {
+            match event.phase {
+                Phase::Invoke => invoked += 1,
+                Phase::Ok(_) => ops.ok += 1,
+                Phase::Fail(_) => ops.fail += 1,
+                Phase::Info(_) => ops.info += 1,
+            }
         }
+        // What was still open when the run ended has an unknown outcome too.
+        ops.info += u64::saturating_sub(invoked, ops.ok + ops.fail + ops.info);
+        ops
     }
-    // What was still open when the run ended has an unknown outcome too.
-    ops.info += u64::saturating_sub(invoked, ops.ok + ops.fail + ops.info);
-    ops
 }
 
 /// Nanoseconds to milliseconds, to the microsecond: more digits would only be noise.

@@ -39,15 +39,8 @@ impl Observed<'_> {
         if step != RecoveryStep::Rejoin && !rto.due {
             return None;
         }
-        let served = |came: Option<f64>, name: &str| {
-            let cut_off = rto.censored.iter().any(|censored| censored == name);
-            let longer = cut_off.then_some(Reading::AtLeast(rto.window_ms));
-            came.map(Reading::Exactly).or(longer)
-        };
-        let came = |came: Option<f64>, longer: &dyn Fn() -> Option<f64>| {
-            let longer = || longer().map(|ms| Reading::AtLeast(ms.max(0.0)));
-            came.map(Reading::Exactly).or_else(longer)
-        };
+        let came = |ms, longer: Option<f64>| Reading::of(ms, longer.map(|ms| ms.max(0.0)));
+        let served = |ms, name| came(ms, rto.cut_off(name).then_some(rto.window_ms));
         match step {
             RecoveryStep::FirstSuccess => served(rto.first_success_ms, "first_success"),
             RecoveryStep::FirstSuccessKept => {
@@ -55,13 +48,13 @@ impl Observed<'_> {
             }
             RecoveryStep::FirstSuccessNew => served(rto.first_success_new_ms, "first_success_new"),
             RecoveryStep::FirstWrite => served(rto.first_write_ms, "first_write"),
-            RecoveryStep::Detect => came(rto.detect_ms, &|| self.unnoticed(fault, rto)),
-            RecoveryStep::Elect => came(rto.elect_ms, &|| without_leader(rto)),
-            RecoveryStep::Steady => came(rto.steady_ms, &|| self.unsteady(fault, rto)),
+            RecoveryStep::Detect => came(rto.detect_ms, self.unnoticed(fault, rto)),
+            RecoveryStep::Elect => came(rto.elect_ms, without_leader(rto)),
+            RecoveryStep::Steady => came(rto.steady_ms, self.unsteady(fault, rto)),
             RecoveryStep::Rejoin if rto.rejoin_reason.as_deref() == Some(super::rejoin::UNTOLD) => {
                 None
             }
-            RecoveryStep::Rejoin => came(rto.rejoin_ms, &|| self.away(fault)),
+            RecoveryStep::Rejoin => came(rto.rejoin_ms, self.away(fault)),
         }
     }
 

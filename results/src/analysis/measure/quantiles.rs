@@ -1,5 +1,6 @@
 //! Quantiles of latencies and of recovery times.
 
+use crate::analysis::statistics::by_rank;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::nearest_rank;
 use hdrhistogram::Histogram;
@@ -77,11 +78,7 @@ impl Distribution {
     pub fn of_readings(readings_ms: impl IntoIterator<Item = Reading>) -> Self {
         let readings: Vec<Reading> = readings_ms.into_iter().collect();
         let at = |quantile: f64| {
-            let found = censored::quantile(&readings, |values| {
-                let mut sorted = values.to_vec();
-                sorted.sort_by(f64::total_cmp);
-                nearest_rank(&sorted, quantile)
-            });
+            let found = censored::quantile(&readings, |values| by_rank(values, quantile));
             let bound = found.filter(|found| !found.is_exact());
             (found.and_then(Reading::exact), bound.map(Reading::known))
         };

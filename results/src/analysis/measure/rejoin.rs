@@ -11,32 +11,24 @@ use std::collections::BTreeMap;
 /// Why it is not measured at all. Stored results have these words.
 pub(super) const UNTOLD: &str = "no server says how far it has come";
 
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Rejoin {
-    /// This long after the heal began, the slowest of the nodes.
-    After(u64),
-    Not(String),
-}
-
 /// A node has rejoined when it has applied everything that anyone had seen committed at the moment it
-/// came back: its first answer after the heal began.
-pub(crate) fn rejoin(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife) -> Rejoin {
-    let Some(heal) = fault.heal else {
-        return Rejoin::Not("not healed".into());
-    };
+/// came back: its first answer after the heal began. How long after the heal began the slowest had, or why not.
+pub(crate) fn rejoin(
+    recorded: &Recorded,
+    lives: &[FaultLife],
+    fault: &FaultLife,
+) -> Result<u64, String> {
+    let heal = fault.heal.ok_or("not healed")?;
     let tells = |sample: &Sample| sample.commit.is_some() && sample.applied.is_some();
     if !recorded.samples.iter().any(tells) {
-        return Rejoin::Not(UNTOLD.into());
+        return Err(UNTOLD.into());
     }
     let mut slowest = None;
     for node in &fault.targets {
         let until = next_on(lives, fault, node).unwrap_or(recorded.marks.end);
-        match rejoined_at(recorded, node, heal, until) {
-            Ok(at) => slowest = slowest.max(Some(at - heal)),
-            Err(reason) => return Rejoin::Not(reason),
-        }
+        slowest = slowest.max(Some(rejoined_at(recorded, node, heal, until)? - heal));
     }
-    slowest.map_or(Rejoin::Not("no node was hit".into()), Rejoin::After)
+    Ok(slowest.ok_or("no node was hit")?)
 }
 
 fn rejoined_at(recorded: &Recorded, node: &str, heal: u64, until: u64) -> Result<u64, String> {
@@ -53,10 +45,8 @@ fn rejoined_at(recorded: &Recorded, node: &str, heal: u64, until: u64) -> Result
         .iter()
         .filter(|sample| sample.up && sample.time <= back)
         .filter_map(|sample| sample.commit)
-        .max();
-    let Some(goal) = goal else {
-        return Err(UNTOLD.into());
-    };
+        .max()
+        .ok_or(UNTOLD)?;
     told.find(|sample| sample.applied >= Some(goal))
         .map(|sample| sample.time)
         .ok_or_else(|| {

@@ -5,7 +5,7 @@ use super::latency::connection_name;
 use super::milestones::{Milestone, milestones};
 use super::observed::{Observed, RecoveryStep};
 use super::quantiles::Distribution;
-use super::rejoin::{self, Rejoin};
+use super::rejoin;
 use super::restoration::{Class, Restoration, Watch, reconnect};
 use super::steady::{Load, Rate, Steady};
 use super::{availability, ms, ms_between};
@@ -72,6 +72,11 @@ impl Rto {
     /// Whether probes were sent and none had succeeded when the window ended.
     pub(crate) fn is_open(&self) -> bool {
         self.first_success_ms.is_none() && !self.censored.is_empty()
+    }
+
+    /// Whether the end of the window cut off the measure of this name.
+    pub(crate) fn cut_off(&self, measure: &str) -> bool {
+        self.censored.iter().any(|name| name == measure)
     }
 
     /// For how long nobody was served, as far as is known.
@@ -152,7 +157,7 @@ pub(super) fn of_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Option<Rt
                 .or(first_quiet);
             let (mut rto, steady) = of_one(recorded, lives, life, t0, &load, baseline);
             rto.carried_over = still_away && !rto.below_resolution;
-            still_away = rto.censored.iter().any(|name| name == "first_success");
+            still_away = rto.cut_off("first_success");
             if rto.due && rto.first_success_ms.is_none() {
                 rto.measured_from = life.next.filter(|next| life.together.contains(next));
                 rto.due = rto.measured_from.is_none();
@@ -185,7 +190,7 @@ fn of_one(
     };
     let watch = Watch::of(recorded, life, t0);
     let mut seen = Vec::new();
-    let mut restored = |name: String, class| {
+    let mut restored = |name: &str, class| {
         let restoration = watch.first_success(class);
         seen.push(restoration);
         match restoration {
@@ -193,22 +198,14 @@ fn of_one(
             Restoration::BelowResolution => Some(0.0),
             Restoration::After(after) => Some(ms(after)),
             Restoration::Censored(_) => {
-                rto.censored.push(name);
+                rto.censored.push(name.to_owned());
                 None
             }
         }
     };
-    let by = |kind| {
-        (
-            format!("first_success_{}", connection_name(kind)),
-            Class::Connection(kind),
-        )
-    };
-    let (name, class) = by(Connection::Kept);
-    rto.first_success_kept_ms = restored(name, class);
-    let (name, class) = by(Connection::New);
-    rto.first_success_new_ms = restored(name, class);
-    rto.first_write_ms = restored("first_write".into(), Class::Writes);
+    rto.first_success_kept_ms = restored("first_success_kept", Class::Connection(Connection::Kept));
+    rto.first_success_new_ms = restored("first_success_new", Class::Connection(Connection::New));
+    rto.first_write_ms = restored("first_write", Class::Writes);
     rto.below_resolution = seen.contains(&Restoration::BelowResolution)
         && seen
             .iter()
@@ -233,8 +230,8 @@ fn of_one(
             .map(|elected| ms_between(election.detected.unwrap_or_default(), elected));
     }
     match rejoin::rejoin(recorded, lives, life) {
-        Rejoin::After(after) => rto.rejoin_ms = Some(ms(after)),
-        Rejoin::Not(reason) => rto.rejoin_reason = Some(reason),
+        Ok(after) => rto.rejoin_ms = Some(ms(after)),
+        Err(reason) => rto.rejoin_reason = Some(reason),
     }
     let window: Vec<&Probe> = availability::in_load(recorded)
         .filter(|probe| probe.intended >= t0 && probe.intended < life.window_end)

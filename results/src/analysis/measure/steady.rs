@@ -7,6 +7,7 @@
 
 use super::latency::successes;
 use super::{ms, ms_between};
+use crate::analysis::statistics::by_rank;
 use crate::analysis::statistics::{nearest_rank, rank_of};
 use crate::records::recorded::{Method, Recorded};
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,7 @@ pub(crate) struct Load {
 }
 
 /// Whether and when steady state was reached.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Steady {
     /// After t0, the start of the first window that is good.
     pub after: Option<u64>,
@@ -37,7 +38,6 @@ pub(crate) struct Steady {
     /// And from then on for p99 alone: of the few operations that got through before, it says nothing.
     pub p99: Option<u64>,
     pub reason: Option<String>,
-    pub baseline: Option<Rate>,
 }
 
 impl Load {
@@ -57,11 +57,7 @@ impl Load {
             return None;
         }
         let windows: Vec<Rate> = self.windows(from, to).map(|(_, rate)| rate).collect();
-        let median = |of: fn(&Rate) -> f64| {
-            let mut values: Vec<f64> = windows.iter().map(of).collect();
-            values.sort_by(f64::total_cmp);
-            nearest_rank(&values, 0.5)
-        };
+        let median = |of: fn(&Rate) -> f64| by_rank(&Vec::from_iter(windows.iter().map(of)), 0.5);
         Some(Rate {
             ops_per_second: median(|rate| rate.ops_per_second)?,
             p99_ms: median(|rate| rate.p99_ms)?,
@@ -81,14 +77,11 @@ impl Load {
     ) -> Steady {
         let Some(base) = baseline else {
             return Steady {
-                after: None,
-                throughput: None,
-                p99: None,
                 reason: Some(format!(
                     "no baseline: no quiet stretch of {} ms before the fault",
                     ms(2 * self.method.hold)
                 )),
-                baseline: None,
+                ..Steady::default()
             };
         };
         let end = end.min(self.end);
@@ -131,7 +124,6 @@ impl Load {
             throughput,
             p99,
             reason,
-            baseline,
         }
     }
 

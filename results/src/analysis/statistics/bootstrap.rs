@@ -22,7 +22,7 @@ pub fn interval(
     if values.len() < 2 {
         return None;
     }
-    percentiles(resampled(values, seed, statistic), confidence)
+    percentiles(confidence, seed, |random| statistic(&draw(values, random)))
 }
 
 /// The same for a statistic of two samples that are drawn independently, such as the ratio of their medians.
@@ -35,33 +35,22 @@ pub fn interval_of_two(
     if a.len() < 2 || b.len() < 2 {
         return None;
     }
+    percentiles(confidence, seed, |random| {
+        statistic(&draw(a, random), &draw(b, random))
+    })
+}
+
+fn draw(from: &[f64], random: &mut Random) -> Vec<f64> {
+    Vec::from_iter(from.iter().map(|_| from[random.below(from.len())]))
+}
+
+fn percentiles(
+    confidence: f64,
+    seed: u64,
+    resampled: impl Fn(&mut Random) -> Option<f64>,
+) -> Option<Interval> {
     let mut random = Random::new(seed);
-    let (mut drawn_a, mut drawn_b) = (a.to_vec(), b.to_vec());
-    let found = (0..RESAMPLES).filter_map(|_| {
-        draw(a, &mut drawn_a, &mut random);
-        draw(b, &mut drawn_b, &mut random);
-        statistic(&drawn_a, &drawn_b)
-    });
-    percentiles(found.collect(), confidence)
-}
-
-fn resampled(values: &[f64], seed: u64, statistic: impl Fn(&[f64]) -> Option<f64>) -> Vec<f64> {
-    let mut random = Random::new(seed);
-    let mut drawn = values.to_vec();
-    let found = (0..RESAMPLES).filter_map(|_| {
-        draw(values, &mut drawn, &mut random);
-        statistic(&drawn)
-    });
-    found.collect()
-}
-
-fn draw(from: &[f64], into: &mut [f64], random: &mut Random) {
-    for value in into {
-        *value = from[random.below(from.len())];
-    }
-}
-
-fn percentiles(mut found: Vec<f64>, confidence: f64) -> Option<Interval> {
+    let mut found = Vec::from_iter((0..RESAMPLES).filter_map(|_| resampled(&mut random)));
     found.sort_by(f64::total_cmp);
     let tail = (1.0 - confidence) / 2.0;
     Some(Interval {

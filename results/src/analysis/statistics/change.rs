@@ -89,13 +89,9 @@ fn search(
 }
 
 /// Ranks with the mean 0, doubled.
-fn centred_ranks(values: &[f64]) -> Vec<i64> {
+pub(super) fn centred_ranks(values: &[f64]) -> Vec<i64> {
     let rank = |value: &f64| {
-        let side = |other: &f64| match other.total_cmp(value) {
-            std::cmp::Ordering::Less => 1,
-            std::cmp::Ordering::Equal => 0,
-            std::cmp::Ordering::Greater => -1,
-        };
+        let side = |other| value.total_cmp(other) as i64;
         values.iter().map(side).sum()
     };
     values.iter().map(rank).collect()

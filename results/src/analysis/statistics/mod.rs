@@ -25,6 +25,11 @@ pub struct Interval {
 }
 
 impl Interval {
+    fn around(middle: f64, reach: f64) -> Self {
+        let (low, high) = (middle - reach, middle + reach);
+        Self { low, high }
+    }
+
     pub fn contains(&self, value: f64) -> bool {
         (self.low..=self.high).contains(&value)
     }
@@ -72,6 +77,12 @@ pub(crate) fn quantile_of_sorted(sorted: &[f64], q: f64) -> Option<f64> {
 /// The smallest of the sorted values that at least this share of them do not exceed: nearest rank.
 pub(crate) fn nearest_rank<T: Copy>(sorted: &[T], quantile: f64) -> Option<T> {
     Some(sorted[rank_of(sorted.len(), quantile)?])
+}
+
+/// The same of values in any order.
+pub(crate) fn by_rank(values: &[f64], quantile: f64) -> Option<f64> {
+    let (mut values, place) = (values.to_vec(), rank_of(values.len(), quantile)?);
+    Some(*values.select_nth_unstable_by(place, f64::total_cmp).1)
 }
 
 /// Its place, once so many values are sorted. None of nothing.

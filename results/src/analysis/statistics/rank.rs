@@ -20,13 +20,13 @@ pub fn mann_whitney(a: &[f64], b: &[f64]) -> Option<RankTest> {
         return None;
     }
     let pairs = (a.len() * b.len()) as f64;
-    let halves = a
-        .iter()
-        .flat_map(|x| b.iter().map(move |y| half_points(*x, *y)));
-    let u = halves.sum::<u64>() as f64 / 2.0;
-    let all: Vec<f64> = a.iter().chain(b).copied().collect();
+    let all = [a, b].concat();
+    // Twice the rank of each value, so that shared ranks are whole numbers.
+    let doubled = |centred| (centred + all.len() as i64 + 1) as usize;
+    let ranks = Vec::from_iter(super::change::centred_ranks(&all).into_iter().map(doubled));
+    let u = (ranks[a.len()..].iter().sum::<usize>() - b.len() * (b.len() + 1)) as f64 / 2.0;
     let p = if all.len() <= EXACT {
-        exact(&doubled_ranks(&all), b.len(), u)
+        exact(&ranks, b.len(), u)
     } else {
         normal(&all, a.len(), b.len(), u)
     };
@@ -35,30 +35,6 @@ pub fn mann_whitney(a: &[f64], b: &[f64]) -> Option<RankTest> {
         p: p.min(1.0),
         greater: u / pairs,
     })
-}
-
-fn half_points(x: f64, y: f64) -> u64 {
-    match y.total_cmp(&x) {
-        std::cmp::Ordering::Less => 0,
-        std::cmp::Ordering::Equal => 1,
-        std::cmp::Ordering::Greater => 2,
-    }
-}
-
-/// Twice the rank of each value, so that shared ranks are whole numbers.
-fn doubled_ranks(values: &[f64]) -> Vec<usize> {
-    let rank = |value: &f64| {
-        let below = values
-            .iter()
-            .filter(|other| other.total_cmp(value).is_lt())
-            .count();
-        let equal = values
-            .iter()
-            .filter(|other| other.total_cmp(value).is_eq())
-            .count();
-        2 * below + equal + 1
-    };
-    values.iter().map(rank).collect()
 }
 
 /// The share of all ways to choose `n` of the ranks whose sum is as far from the middle as the one seen.

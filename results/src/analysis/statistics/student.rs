@@ -100,10 +100,7 @@ pub fn of_mean(values: &[f64], confidence: f64) -> Option<Interval> {
     let (mean, variance) = (mean(values)?, variance(values)?);
     let n = values.len() as f64;
     let reach = quantile(0.5 + confidence / 2.0, n - 1.0) * (variance / n).sqrt();
-    Some(Interval {
-        low: mean - reach,
-        high: mean + reach,
-    })
+    Some(Interval::around(mean, reach))
 }
 
 /// The interval of `mean(b) - mean(a)` for samples of unequal variance (Welch 1947). None where one of them
@@ -113,18 +110,12 @@ pub fn difference(a: &[f64], b: &[f64], confidence: f64) -> Option<Interval> {
     let (part_a, part_b) = (variance(a)? / a.len() as f64, variance(b)? / b.len() as f64);
     let error = (part_a + part_b).sqrt();
     if error == 0.0 {
-        return Some(Interval {
-            low: shift,
-            high: shift,
-        });
+        return Some(Interval::around(shift, 0.0));
     }
     let freedom = (part_a + part_b).powi(2)
         / (part_a.powi(2) / (a.len() - 1) as f64 + part_b.powi(2) / (b.len() - 1) as f64);
     let reach = quantile(0.5 + confidence / 2.0, freedom) * error;
-    Some(Interval {
-        low: shift - reach,
-        high: shift + reach,
-    })
+    Some(Interval::around(shift, reach))
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use crate::analysis::metrics::{self, Metric, Unit};
 use crate::analysis::statistics::censored::Reading;
 pub use crate::records::suite::Gate;
 use serde::Serialize;
+use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::collections::BTreeMap;
 use std::fmt;
 use text::{similar, units};
@@ -78,30 +79,22 @@ impl Expected {
 /// What a measure must be.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Threshold {
-    relation: Relation,
+    /// How the measure may stand to the bound.
+    allowed: &'static [Ordering],
     /// In the unit of the metric.
     bound: f64,
     /// As it was written, with its relation.
     text: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Relation {
-    Less,
-    AtMost,
-    Equal,
-    AtLeast,
-    Greater,
-}
-
 /// Longest first: `<=` begins with `<`.
-const RELATIONS: [(&str, Relation); 6] = [
-    ("<=", Relation::AtMost),
-    (">=", Relation::AtLeast),
-    ("==", Relation::Equal),
-    ("<", Relation::Less),
-    (">", Relation::Greater),
-    ("=", Relation::Equal),
+const RELATIONS: [(&str, &[Ordering]); 6] = [
+    ("<=", &[Less, Equal]),
+    (">=", &[Greater, Equal]),
+    ("==", &[Equal]),
+    ("<", &[Less]),
+    (">", &[Greater]),
+    ("=", &[Equal]),
 ];
 
 impl Expectations {
@@ -150,11 +143,11 @@ impl Threshold {
         let related = RELATIONS
             .iter()
             .find_map(|(sign, relation)| Some((*relation, text.strip_prefix(sign)?)));
-        let (relation, amount) = related.unwrap_or((Relation::Equal, text));
+        let (allowed, amount) = related.unwrap_or((&[Equal], text));
         let bound = amount_in(amount.trim(), unit)
             .ok_or_else(|| format!("{text:?} is no threshold; expected {}", expected(unit)))?;
         Ok(Self {
-            relation,
+            allowed,
             bound,
             text: match related {
                 Some(_) => text.to_owned(),
@@ -164,15 +157,10 @@ impl Threshold {
     }
 
     fn holds(&self, found: Reading) -> bool {
-        match (self.relation, found) {
-            (Relation::Less, Reading::Exactly(value)) => value < self.bound,
-            (Relation::AtMost, Reading::Exactly(value)) => value <= self.bound,
-            (Relation::Equal, Reading::Exactly(value)) => value == self.bound,
-            // It may be any more.
-            (Relation::Less | Relation::AtMost | Relation::Equal, Reading::AtLeast(_)) => false,
-            (Relation::AtLeast, found) => found.known() >= self.bound,
-            (Relation::Greater, found) => found.known() > self.bound,
-        }
+        let stands = found.known().partial_cmp(&self.bound);
+        // What was cut off may be any more.
+        let is_certain = found.is_exact() || self.allowed.contains(&Greater);
+        is_certain && stands.is_some_and(|stands| self.allowed.contains(&stands))
     }
 
     fn gate(&self, metric: &str, found: Option<Reading>) -> Gate {

@@ -166,19 +166,12 @@ impl Summary {
 
     fn worst(&self) -> Outcome {
         let regressed = self.regressed().map(|_| Outcome::Missed);
-        let worst = self.made().map(outcome_of).chain(regressed).max();
+        let missing = self.missing.iter().map(|_| Outcome::Unknown);
         // A violation that only a rerun proved is one all the same.
-        let proved = self.runs.iter().any(|run| run.ended == Ended::Invalid);
+        let proved = self.violations.iter().map(|_| Outcome::Invalid);
+        let all = self.made().map(outcome_of).chain(regressed).chain(missing);
         // Nothing was shown where nothing ran.
-        let worst = worst.unwrap_or_default();
-        let worst = match self.missing.is_empty() {
-            true => worst,
-            false => worst.max(Outcome::Unknown),
-        };
-        match proved {
-            true => worst.max(Outcome::Invalid),
-            false => worst,
-        }
+        all.chain(proved).max().unwrap_or_default()
     }
 
     /// How many runs ended so, reruns left out.
@@ -257,15 +250,8 @@ fn counted(runs: Vec<Run>) -> Vec<Run> {
             && run.because != Because::Rerun
             && runs[at + 1..].iter().any(|later| key(later) == key(run))
     };
-    let counts: Vec<bool> = runs
-        .iter()
-        .enumerate()
-        .map(|(at, run)| !superseded(at, run))
-        .collect();
-    let counted = runs.into_iter().zip(counts);
-    counted
-        .filter_map(|(run, counts)| counts.then_some(run))
-        .collect()
+    let counted = (0..).zip(&runs).filter(|(at, run)| !superseded(*at, run));
+    counted.map(|(_, run)| run.clone()).collect()
 }
 
 /// What a single run means for the night.

@@ -168,15 +168,14 @@ impl std::fmt::Display for Shift {
         };
         write!(
             f,
-            "{} of {} became {}: from {} to {}, since night {} ({} night{})",
+            "{} of {} became {}: from {} to {}, since night {} ({})",
             self.metric,
             self.test,
             if self.worse { "worse" } else { "better" },
             said(self.before, self.before_at_least),
             said(self.after, self.after_at_least),
             self.night,
-            self.nights,
-            if self.nights == 1 { "" } else { "s" }
+            crate::amounts::several(self.nights, "night")
         )
     }
 }

@@ -1,5 +1,6 @@
 //! What a setting costs while nothing breaks: from the controls.
 
+use crate::analysis::statistics;
 use crate::analysis::statistics::{bootstrap, mean};
 use crate::records::sweep::{Cell, Cost, Interval, Scenario, Sweep};
 use serde::{Deserialize, Serialize};
@@ -44,11 +45,12 @@ const SEED: u64 = 12;
 impl Spread {
     fn of(values: &[f64]) -> Option<Self> {
         let interval = bootstrap::interval(values, 0.95, SEED, mean);
-        Some(Self {
-            mean: mean(values)?,
-            low: interval.map(|interval| interval.low),
-            high: interval.map(|interval| interval.high),
-        })
+        Some(Self::new(mean(values)?, interval))
+    }
+
+    pub(crate) fn new(mean: f64, interval: Option<statistics::Interval>) -> Self {
+        let (low, high) = interval.map(|one| (one.low, one.high)).unzip();
+        Self { mean, low, high }
     }
 }
 
@@ -65,7 +67,7 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
     // A system that does not say what it committed has no rate.
     let rates = |cell: &Cell| -> Vec<f64> {
         let known = |cost: &Cost| Some(cost.entries_per_s).filter(|rate| *rate > 0.0);
-        values(sweep, cell, known)
+        made(sweep, cell).filter_map(known).collect()
     };
     controls
         .iter()
@@ -77,20 +79,18 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
                 let (with, without) = (rates(cell), rates(without));
                 let ratio = |a: &[f64], b: &[f64]| Some(mean(a)? / mean(b).filter(|m| *m > 0.0)?);
                 let interval = bootstrap::interval_of_two((&with, &without), 0.95, SEED, ratio);
-                Some(Spread {
-                    mean: ratio(&with, &without)?,
-                    low: interval.map(|interval| interval.low),
-                    high: interval.map(|interval| interval.high),
-                })
+                Some(Spread::new(ratio(&with, &without)?, interval))
             });
-            let of = |value: fn(&Cost) -> Option<f64>| values(sweep, cell, value);
+            let of = |value: fn(&Cost) -> Option<f64>| {
+                Vec::from_iter(made(sweep, cell).filter_map(value))
+            };
             let (bytes_per_entry, bytes_of_all_runs) = bytes_per_entry(sweep, cell);
             let most = |value: fn(&Cost) -> Option<f64>| of(value).into_iter().reduce(f64::max);
             Costs {
                 cell: cell.number,
                 interval: cell.interval,
                 name: name.clone(),
-                runs: of(|cost| Some(cost.entries_per_s)).len() as u64,
+                runs: made(sweep, cell).count() as u64,
                 entries_per_s: Spread::of(&rates(cell)),
                 kept,
                 p50_ms: Spread::of(&of(|cost| cost.p50_ms)),
@@ -114,36 +114,27 @@ const FEW: f64 = 10.0;
 
 /// And whether it took all runs with a control's settings to tell.
 fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
-    let sums = |cells: &dyn Fn(&Cell) -> bool| {
-        let cells = sweep.cells.iter().filter(|cell| cells(cell));
-        let repeats = cells.flat_map(|cell| sweep.repeats_of(cell.number));
-        let made = repeats.filter(|repeat| !repeat.run.is_empty());
-        made.fold(
-            (0.0, 0.0, 0.0, 0.0),
-            |(runs, entries, bytes, checkpoints), one| {
-                (
-                    runs + 1.0,
-                    entries + one.cost.entries as f64,
-                    bytes + one.cost.checkpoint_bytes as f64,
-                    checkpoints + one.cost.checkpoints as f64,
-                )
-            },
-        )
+    let sum =
+        |costs: &[&Cost], of: fn(&Cost) -> u64| costs.iter().copied().map(of).sum::<u64>() as f64;
+    let checkpoints = |costs| sum(costs, |cost| cost.checkpoints);
+    let ratio = |costs| {
+        let entries = sum(costs, |cost| cost.entries);
+        (entries > 0.0).then(|| sum(costs, |cost| cost.checkpoint_bytes) / entries)
     };
-    let ratio = |entries: f64, bytes: f64| (entries > 0.0).then(|| bytes / entries);
-    let (runs, entries, bytes, checkpoints) = sums(&|cell| cell.number == control.number);
-    if control.interval == Some(Interval::Never) || checkpoints >= FEW * runs {
-        return (ratio(entries, bytes), false);
+    let own = Vec::from_iter(made(sweep, control));
+    if control.interval == Some(Interval::Never) || checkpoints(&own) >= FEW * own.len() as f64 {
+        return (ratio(&own), false);
     }
-    let (_, entries, bytes, checkpoints) = sums(&|cell| cell.belongs_to(control));
-    match checkpoints > 0.0 {
-        true => (ratio(entries, bytes), true),
+    let alike = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
+    let all = Vec::from_iter(alike.flat_map(|cell| made(sweep, cell)));
+    match checkpoints(&all) > 0.0 {
+        true => (ratio(&all), true),
         false => (None, false),
     }
 }
 
-fn values(sweep: &Sweep, cell: &Cell, value: impl Fn(&Cost) -> Option<f64>) -> Vec<f64> {
+/// Of the runs of a cell that could be made.
+fn made<'a>(sweep: &'a Sweep, cell: &Cell) -> impl Iterator<Item = &'a Cost> {
     let repeats = sweep.repeats_of(cell.number);
-    let made = repeats.filter(|repeat| !repeat.run.is_empty());
-    made.filter_map(|repeat| value(&repeat.cost)).collect()
+    repeats.filter_map(|repeat| (!repeat.run.is_empty()).then_some(&repeat.cost))
 }

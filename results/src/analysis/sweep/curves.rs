@@ -95,8 +95,7 @@ pub fn unplaced(sweep: &Sweep) -> Vec<Unplaced> {
         applied.map(move |measure| (cell, measure))
     });
     let waits = measured.filter_map(|(cell, measure)| {
-        let recoveries = sweep.recoveries_of(cell.number);
-        let waited: Vec<Waited> = recoveries.filter_map(|one| measure.of(one)).collect();
+        let waited = sweep.waited(cell.number, measure);
         (!waited.is_empty()).then(|| Unplaced {
             scenario: cell.scenario,
             measure,

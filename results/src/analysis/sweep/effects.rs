@@ -43,19 +43,11 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
         true => (Measure::Service, sweep.probe_ms),
         false => (Measure::Restart, sweep.sample_ms),
     };
-    let ms = |repeat: &Repeat| {
-        let waited = repeat.recoveries.iter().filter_map(|one| measure.of(one));
-        mean(
-            &waited
-                .map(|one| one.reading().exact())
-                .collect::<Option<Vec<_>>>()?,
-        )
-    };
     let pairs = sweep.repeats_of(base.number).filter_map(|ours| {
         let theirs = sweep
             .repeats_of(cell.number)
             .find(|theirs| theirs.number == ours.number)?;
-        ms(ours).zip(ms(theirs))
+        ours.mean_ms(measure).zip(theirs.mean_ms(measure))
     });
     let what = [name, &base.settings[name], &cell.settings[name]];
     let effect = Effect::of(what, "recovery_ms", &Vec::from_iter(pairs), resolution)?;

@@ -8,8 +8,10 @@ use super::loss::{Loss, is_allowed, losses};
 use super::optimum::{Optimum, Overhead, optima, overheads};
 use super::recommend::{Recommendation, recommend};
 use crate::amounts::count;
+use crate::records::sweep::Cell;
 use crate::records::sweep::Target;
 use crate::records::sweep::{Calibration, Repeat, Scenario, Sweep};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -77,82 +79,55 @@ fn allowed(sweep: &Sweep, repeat: &Repeat) -> bool {
 }
 
 fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
-    let mut remarks = Vec::new();
-    let found = |number| sweep.recoveries_of(number).count() as u32;
-    let faulty = || {
-        sweep
-            .cells
-            .iter()
-            .filter(|cell| cell.scenario != Scenario::Control)
-    };
-    let empty = faulty().filter(|cell| found(cell.number) == 0).count();
-    let few = faulty()
-        .filter(|cell| (1..cell.wanted).contains(&found(cell.number)))
-        .count();
-    if empty > 0 {
-        remarks.push(format!(
-            "{empty} cells have no recovery yet: they are empty below."
-        ));
-    }
-    if few > 0 {
-        remarks.push(format!(
-            "{few} cells have fewer recoveries than were wanted."
-        ));
-    }
-    if sweep.recoveries_wanted < PUBLISHED {
-        remarks.push(format!(
-            "{} recoveries in a cell are a first look: {PUBLISHED} are the least for a curve to publish.",
-            sweep.recoveries_wanted
-        ));
-    }
-    let missing = missing(&sweep.calibration);
-    if !missing.is_empty() {
-        remarks.push(format!(
-            "Not calibrated: {}. What needs it has no prediction.",
-            missing.join(", ")
-        ));
-    }
-    let broken = sweep
-        .repeats
+    let found = |cell: &Cell| sweep.recoveries_of(cell.number).count() as u32;
+    let faulty = sweep
+        .cells
         .iter()
-        .filter(|repeat| repeat.run.is_empty())
+        .filter(|cell| cell.scenario != Scenario::Control);
+    let empty = faulty.clone().filter(|cell| found(cell) == 0).count();
+    let few = faulty
+        .filter(|cell| (1..cell.wanted).contains(&found(cell)))
         .count();
-    if broken > 0 {
-        remarks.push(format!("{broken} runs could not be made."));
-    }
+    let (wanted, missing) = (
+        sweep.recoveries_wanted,
+        missing(&sweep.calibration).join(", "),
+    );
+    let (made, broken): (Vec<_>, Vec<_>) =
+        sweep.repeats.iter().partition(|one| !one.run.is_empty());
     let all_runs = costs.iter().filter(|cost| cost.bytes_of_all_runs).count();
-    if all_runs > 0 {
-        remarks.push(format!(
-            "For {all_runs} settings the bytes of checkpoints are those of all their runs: the controls were too short for a few \
-             checkpoints."
-        ));
-    }
     let unseen = |cost: &&Costs| cost.bytes_per_entry.is_none() && cost.runs > 0;
     let unseen = costs.iter().filter(unseen).count();
-    if unseen > 0 {
-        remarks.push(format!(
-            "For {unseen} settings no run was long enough for a checkpoint: what checkpoints cost with them is not known."
-        ));
-    }
-    let as_promised = sweep.repeats.iter().filter(|repeat| allowed(sweep, repeat));
-    let as_promised = as_promised.count();
-    if as_promised > 0 {
-        remarks.push(format!(
-            "{as_promised} runs lost writes that their settings let a loss of power take: their histories are invalid, as they \
-             must be, and do not count as violations."
-        ));
-    }
-    let unknown = sweep
+    let as_promised = sweep
         .repeats
         .iter()
-        .filter(|repeat| repeat.valid == checker::Validity::Unknown && !repeat.run.is_empty());
-    let unknown: BTreeSet<&str> = unknown.map(|repeat| repeat.run.as_str()).collect();
-    let unknown = unknown.len();
-    if unknown > 0 {
-        remarks.push(format!(
-            "{unknown} runs were judged unknown: their durations are shown all the same."
-        ));
-    }
+        .filter(|one| allowed(sweep, one))
+        .count();
+    let unknown = made
+        .iter()
+        .filter(|one| one.valid == checker::Validity::Unknown);
+    let unknown = unknown.unique_by(|one| &one.run).count();
+    let remarks = [
+        (empty > 0).then(|| format!("{empty} cells have no recovery yet: they are empty below.")),
+        (few > 0).then(|| format!("{few} cells have fewer recoveries than were wanted.")),
+        (wanted < PUBLISHED).then(|| format!(
+            "{wanted} recoveries in a cell are a first look: {PUBLISHED} are the least for a curve to publish."
+        )),
+        (!missing.is_empty()).then(|| format!("Not calibrated: {missing}. What needs it has no prediction.")),
+        (!broken.is_empty()).then(|| format!("{} runs could not be made.", broken.len())),
+        (all_runs > 0).then(|| format!(
+            "For {all_runs} settings the bytes of checkpoints are those of all their runs: the controls were too short for a few \
+             checkpoints."
+        )),
+        (unseen > 0).then(|| format!(
+            "For {unseen} settings no run was long enough for a checkpoint: what checkpoints cost with them is not known."
+        )),
+        (as_promised > 0).then(|| format!(
+            "{as_promised} runs lost writes that their settings let a loss of power take: their histories are invalid, as they \
+             must be, and do not count as violations."
+        )),
+        (unknown > 0).then(|| format!("{unknown} runs were judged unknown: their durations are shown all the same.")),
+    ];
+    let mut remarks = Vec::from_iter(remarks.into_iter().flatten());
     for chart in charts.iter().filter(|chart| chart.scenario.restarts()) {
         remarks.extend(doubt(chart));
     }

@@ -14,6 +14,7 @@ mod recovered;
 mod waiting;
 
 pub use cost::{Costs, Spread};
+pub(crate) use curves::rank;
 pub use curves::{Chart, Curve, CurveCell, Fit, Point, Unplaced};
 pub use effects::CellEffect;
 pub use findings::{Findings, analyse};

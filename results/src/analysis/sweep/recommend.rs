@@ -65,16 +65,13 @@ impl Recommendation {
 
     /// If none meets it: the one that misses by least, in recovery time.
     pub fn closest(&self) -> Option<&Judged> {
-        let known = self.judged.iter().filter(|one| one.slowest.is_some());
-        known.min_by(|a, b| {
-            // Nobody knows by how much one misses whose recoveries did not end.
-            let key = |one: &Judged| {
-                let p95 = one.slowest.map(|slowest| slowest.p95);
-                p95.map_or((true, f64::INFINITY), |p95| (p95.longer, p95.ms))
-            };
-            let (a, b) = (key(a), key(b));
-            a.0.cmp(&b.0).then(a.1.total_cmp(&b.1))
-        })
+        let known = self
+            .judged
+            .iter()
+            .filter_map(|one| Some((one, one.slowest?.p95)));
+        // Nobody knows by how much one misses whose recoveries did not end.
+        let least = known.min_by(|(_, a), (_, b)| a.reading().order(b.reading()));
+        least.map(|(one, _)| one)
     }
 
     /// Target by what was measured: 2 is twice as fast as needed.
@@ -142,48 +139,26 @@ fn judge(
     let mut least_n = None;
     let mut unseen = Vec::new();
     for cell in cells().filter(|cell| cell.scenario != Scenario::Control) {
-        let measure = match cell.scenario.takes_service() {
-            true => Measure::Service,
-            false => Measure::Restart,
-        };
-        let recoveries = sweep.recoveries_of(cell.number);
-        let waited: Vec<_> = recoveries.filter_map(|one| measure.of(one)).collect();
-        let summary = Summary::of(&waited);
+        let measure = cell.scenario.measure();
+        let summary = Summary::of(&sweep.waited(cell.number, measure));
         least_n = Some(least_n.unwrap_or(u64::MAX).min(summary.n));
         if summary.n == 0 {
             unseen.push(cell.scenario);
         }
-        if let Some(p95) = summary.p95 {
-            let one = Slowest {
+        if let Some(p95) = summary.p95
+            && slowest.is_none_or(|other| p95.reading().order(other.p95.reading()).is_gt())
+        {
+            slowest = Some(Slowest {
                 scenario: cell.scenario,
                 measure,
                 p95,
-            };
-            let slower = |other: &Slowest| {
-                let key = |quantile: &Quantile| (quantile.longer, quantile.ms);
-                key(&p95) > key(&other.p95)
-            };
-            if slowest.as_ref().is_none_or(slower) {
-                slowest = Some(one);
-            }
+            });
         }
     }
-    let known = |loss: &&Loss| loss.verdict != Verdict::Unknown;
-    let numbers: Vec<u32> = cells().map(|cell| cell.number).collect();
-    let own = || {
+    let worst = |counts: &dyn Fn(&Loss) -> bool| {
         losses
             .iter()
-            .filter(|loss| numbers.contains(&loss.cell))
-            .filter(known)
-    };
-    let same = || {
-        let alike = |loss: &&Loss| {
-            loss.scenario == Scenario::PowerLoss && loss.durability == control.durability
-        };
-        losses.iter().filter(alike).filter(known)
-    };
-    let worst = |found: &mut dyn Iterator<Item = &Loss>| {
-        found
+            .filter(|loss| loss.verdict != Verdict::Unknown && counts(loss))
             .map(|loss| match (loss.lost, loss.worst_seconds) {
                 (0, _) => 0.0,
                 // One lost write is not nothing, whatever its time.
@@ -191,11 +166,15 @@ fn judge(
             })
             .reduce(f64::max)
     };
-    let lost_own = worst(&mut own().filter(|loss| loss.scenario.may_lose()));
-    let lost_s = lost_own.or_else(|| worst(&mut same()));
+    let is_own =
+        |loss: &Loss| loss.scenario.may_lose() && cells().any(|cell| cell.number == loss.cell);
+    let is_alike =
+        |loss: &Loss| loss.scenario == Scenario::PowerLoss && loss.durability == control.durability;
+    let lost_own = worst(&is_own);
+    let lost_s = lost_own.or_else(|| worst(&is_alike));
     let mut judged = Judged {
         cell: control.number,
-        settings: words(control),
+        settings: crate::amounts::assigned(&control.settings, " "),
         lost_share,
         bytes_per_entry: cost.bytes_per_entry,
         slowest,
@@ -240,12 +219,4 @@ fn misses(one: &Judged, target: Target) -> Vec<String> {
         }
     }
     misses
-}
-
-fn words(cell: &Cell) -> String {
-    let settings = cell
-        .settings
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"));
-    settings.collect::<Vec<_>>().join(" ")
 }

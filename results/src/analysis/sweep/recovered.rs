@@ -84,7 +84,7 @@ fn calm_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
 /// not the system's.
 fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> Option<Waited> {
     let before = if scenario.hits_all() { down_ms } else { 0.0 };
-    let censored = rto.censored.iter().any(|name| name == "first_success");
+    let censored = rto.cut_off("first_success");
     match rto.first_success_ms {
         // What it ends is the outage of the fault before.
         _ if rto.carried_over => None,
@@ -201,6 +201,7 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
     let known = checkpoints.measured.then_some(&checkpoints.all);
     let before = recorded.samples.iter().filter(|sample| sample.time < from);
     let before = before.filter_map(|sample| sample.commit).max();
+    let most = |bytes: fn(&Sample) -> u64| during().map(bytes).max().filter(|most| *most > 0);
     let (entries, entries_per_s) = rate(before, during()).unwrap_or_default();
     Cost {
         written_bytes: None,
@@ -213,15 +214,9 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
         write_amplification: checkpoints.all.write_amplification,
         longest_pause_ms: known.map(|all| all.longest_pause_us / 1e3),
         checkpoint_ms: mean(during().map(|sample| sample.checkpoint_last_ms)),
-        state_bytes: during()
-            .map(|sample| sample.checkpoint_chain_bytes)
-            .max()
-            .filter(|bytes| *bytes > 0),
+        state_bytes: most(|sample| sample.checkpoint_chain_bytes),
         disk_bytes: recorded.run.data_bytes,
-        resident_bytes: during()
-            .map(|sample| sample.resident_bytes)
-            .max()
-            .filter(|bytes| *bytes > 0),
+        resident_bytes: most(|sample| sample.resident_bytes),
     }
 }
 
@@ -229,17 +224,11 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
 /// that has just been started does not know of it yet.
 fn rate<'a>(before: Option<u64>, samples: impl Iterator<Item = &'a Sample>) -> Option<(u64, f64)> {
     let mut most = before.unwrap_or_default();
-    let mut seen: Option<(&Sample, u64)> = None;
-    let mut last = None;
-    for sample in samples {
-        let Some(commit) = sample.commit else {
-            continue;
-        };
-        most = most.max(commit);
-        seen.get_or_insert((sample, most));
-        last = Some(sample);
-    }
-    let ((first, least), last) = (seen?, last?);
+    let mut seen = samples.filter_map(|sample| {
+        most = most.max(sample.commit?);
+        Some((sample, most))
+    });
+    let ((first, least), (last, most)) = (seen.next()?, seen.last()?);
     let seconds = last.time.checked_sub(first.time).filter(|ns| *ns > 0)? as f64 / 1e9;
     Some((most - least, (most - least) as f64 / seconds))
 }
@@ -249,7 +238,7 @@ fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.filter(|value| *value > 0.0).collect();
     values.sort_by(f64::total_cmp);
     values.dedup();
-    (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
+    crate::analysis::statistics::mean(&values)
 }
 
 #[cfg(test)]

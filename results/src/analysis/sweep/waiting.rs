@@ -1,5 +1,6 @@
 //! Durations of which some were not seen to end: numbered, ordered and summed up without leaving those out.
 
+use crate::analysis::statistics::by_rank;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{bootstrap, mean, rank_of};
 use crate::records::sweep::Waited;
@@ -54,11 +55,7 @@ impl Summary {
         let ended: Option<Vec<f64>> = readings.clone().map(Reading::exact).collect();
         let ended = ended.unwrap_or_default();
         let mut readings: Vec<Reading> = readings.collect();
-        // What was cut off comes last, since nothing is known of how much longer it took.
-        readings.sort_by(|a, b| {
-            let ended_first = b.is_exact().cmp(&a.is_exact());
-            ended_first.then(a.known().total_cmp(&b.known()))
-        });
+        readings.sort_by(|a, b| a.order(*b));
         let below = |one: &&Waited| matches!(one, Waited::ShorterThanMs(_));
         let interval = bootstrap::interval(&ended, 0.95, SEED, mean);
         Self {
@@ -77,11 +74,7 @@ impl Summary {
 
 /// By nearest rank, of readings in their order.
 fn quantile(sorted: &[Reading], q: f64) -> Option<Quantile> {
-    let rank = |values: &[f64]| {
-        let mut values = values.to_vec();
-        let place = rank_of(values.len(), q)?;
-        Some(*values.select_nth_unstable_by(place, f64::total_cmp).1)
-    };
+    let rank = |values: &[f64]| by_rank(values, q);
     let found = censored::quantile(sorted, rank)?;
     // Places and not values are drawn: so one that was cut off stays the longest.
     let places: Vec<f64> = (0..sorted.len()).map(|place| place as f64).collect();

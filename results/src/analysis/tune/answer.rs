@@ -5,6 +5,7 @@ use super::controlled::Controlled;
 use super::model::{Model, log_length};
 use crate::analysis::statistics::proportion;
 use crate::analysis::sweep::Summary;
+use crate::records::sweep::Waited;
 use crate::records::sweep::{Durability, Interval, Scenario};
 use crate::records::tune::{Design, Purpose, Trial, Tuning};
 use checker::Validity;
@@ -92,6 +93,29 @@ const FEWEST: u64 = 5;
 const CHOICES: u32 = 60;
 
 impl Tried {
+    /// What the trials of a setting tell by themselves.
+    fn of(tuning: &Tuning, number: u64, trials: &[&Trial]) -> Self {
+        let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
+        let runs = trials
+            .iter()
+            .map(|trial| trial.repeat.waited(tuning.measure()));
+        let in_time = |one: Waited| one.reading().is_within(limit);
+        let waited = Vec::from_iter(runs.clone().flatten());
+        let within = waited.iter().filter(|one| in_time(**one)).count() as u64;
+        Self {
+            number,
+            assignment: tuning.assignment(number),
+            runs: trials.len() as u64,
+            runs_within: runs.filter(|run| run.clone().all(in_time)).count() as u64,
+            within,
+            waited: Summary::of(&waited),
+            share: within as f64 / waited.len().max(1) as f64,
+            likely_ms: None,
+            per_hour: None,
+            bytes_per_entry: bytes_per_entry(trials.iter().copied()),
+        }
+    }
+
     /// Whether it seems to meet the target, by its recoveries and by what all others say.
     pub fn seems_to_meet(&self) -> bool {
         self.share >= NEARLY
@@ -138,43 +162,21 @@ impl Answer {
         let levels = found
             .factor(design)
             .map_or(Vec::new(), |factor| found.levels(factor));
-        let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let trials_of = |of: usize| {
             let is_of = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == of);
             tuning.trials.iter().filter(is_of)
         };
         let tried = Vec::from_iter(levels.iter().map(|(level, one)| {
-            let within = one
-                .recoveries
-                .iter()
-                .filter(|one| one.reading().is_within(limit))
-                .count();
-            let met = |trial: &&Trial| {
-                let mut waited = trial
-                    .repeat
-                    .recoveries
-                    .iter()
-                    .filter_map(|one| tuning.measure().of(one));
-                waited.all(|one| one.reading().is_within(limit))
-            };
+            let trials = Vec::from_iter(trials_of(one.variant));
+            let has_settings = |trial: &&Trial| trial.cell.settings == design.variants[one.variant];
             Tried {
-                number: level.number.unwrap_or_default(),
                 assignment: one.name.replace('"', ""),
-                runs: trials_of(one.variant).count() as u64,
-                runs_within: trials_of(one.variant).filter(met).count() as u64,
-                within: within as u64,
-                waited: Summary::of(&one.recoveries),
-                share: within as f64 / one.recoveries.len() as f64,
                 likely_ms: Some(one.p95_ms),
                 per_hour: level
                     .interval
                     .map(|writes| 3_600.0 * design.writes_per_s / writes),
-                bytes_per_entry: bytes_per_entry(
-                    tuning
-                        .trials
-                        .iter()
-                        .filter(|trial| trial.cell.settings == design.variants[one.variant]),
-                ),
+                bytes_per_entry: bytes_per_entry(tuning.trials.iter().filter(has_settings)),
+                ..Tried::of(tuning, level.number.unwrap_or_default(), &trials)
             }
         }));
         // A setting is worth choosing for a shorter target only if no rarer one is as quick.
@@ -307,7 +309,6 @@ fn contradicted(tried: &[Tried], one: &Tried) -> bool {
 }
 
 fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
-    let measure = tuning.measure();
     let of_target = || tuning.trials_of_target();
     let numbers: BTreeSet<u64> = of_target().filter_map(|trial| trial.number).collect();
     let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
@@ -315,36 +316,16 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
         let trials: Vec<&Trial> = of_target()
             .filter(|trial| trial.number == Some(number) && !trial.repeat.recoveries.is_empty())
             .collect();
-        let of = |trial: &Trial| -> Vec<_> {
-            let recoveries = trial.repeat.recoveries.iter();
-            recoveries.filter_map(|one| measure.of(one)).collect()
-        };
-        let waited: Vec<_> = trials.iter().flat_map(|trial| of(trial)).collect();
-        let met = |trial: &&&Trial| of(trial).iter().all(|one| one.reading().is_within(limit));
-        let interval = tuning.interval(number);
-        let within = waited
-            .iter()
-            .filter(|one| one.reading().is_within(limit))
-            .count() as u64;
-        let log = model.map(|model| model.log_of(interval));
-        let (known, n) = (within as f64, waited.len() as f64);
-        Tried {
-            share: match model.zip(log) {
-                Some((model, log)) => {
-                    (known + WEIGHT * model.share_within(limit, log)) / (n + WEIGHT)
-                }
-                None => known / n.max(1.0),
-            },
-            number,
-            assignment: tuning.assignment(number),
-            runs: trials.len() as u64,
-            runs_within: trials.iter().filter(met).count() as u64,
-            within,
-            waited: Summary::of(&waited),
-            likely_ms: model.map(|model| model.likely_ms(model.log_of(interval))),
-            per_hour: model.map(|model| per_hour(model, interval)),
-            bytes_per_entry: bytes_per_entry(trials.into_iter()),
+        let mut tried = Tried::of(tuning, number, &trials);
+        if let Some(model) = model {
+            let interval = tuning.interval(number);
+            let log = model.log_of(interval);
+            let expected = WEIGHT * model.share_within(limit, log);
+            tried.share = (tried.within as f64 + expected) / (tried.waited.n as f64 + WEIGHT);
+            tried.likely_ms = Some(model.likely_ms(log));
+            tried.per_hour = Some(per_hour(model, interval));
         }
+        tried
     });
     settings.filter(|one| one.waited.n > 0).collect()
 }

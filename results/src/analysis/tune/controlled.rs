@@ -7,6 +7,7 @@ use crate::analysis::trials::Effect;
 use crate::records::sweep::Durability;
 use crate::records::tune::{Design, Factor, Level, Method, STATE_SIZE, TODAY, Tuning};
 use checker::history::promises::Unit;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// Recoveries are timed no finer than this.
@@ -260,8 +261,5 @@ fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),
         _ => format!("{key}={value}"),
     });
-    match Vec::from_iter(said) {
-        said if said.is_empty() => "the present settings".to_owned(),
-        said => said.join(", "),
-    }
+    crate::amounts::or_else(said.join(", "), "the present settings")
 }

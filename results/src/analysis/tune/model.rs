@@ -135,13 +135,7 @@ impl Model {
     /// The log that a restart may find at the most: that of an interval, and what comes while the next checkpoint is
     /// written.
     pub fn log_of(&self, interval: Interval) -> f64 {
-        let entries = match interval {
-            Interval::Entries(entries) => entries as f64,
-            Interval::Bytes(bytes) => bytes as f64 / self.write_bytes,
-            Interval::Seconds(seconds) => seconds * self.write_per_s,
-            Interval::Never => f64::INFINITY,
-        };
-        entries + self.while_written()
+        entries_in(interval, self.write_per_s, self.write_bytes) + self.while_written()
     }
 
     fn while_written(&self) -> f64 {
@@ -175,13 +169,18 @@ pub fn log_length(tuning: &Tuning, trial: &Trial, one: &Recovered) -> Option<f64
         return Some(entries as f64);
     }
     let written = one.calm_ms? / 1e3 * write_per_s(tuning);
-    let every = match trial.cell.interval {
-        Some(Interval::Entries(entries)) => entries as f64,
-        Some(Interval::Seconds(seconds)) => seconds * write_per_s(tuning),
-        Some(Interval::Bytes(bytes)) => bytes as f64 / tuning.write_bytes.max(1) as f64,
-        Some(Interval::Never) | None => f64::INFINITY,
-    };
-    Some(written % every)
+    let interval = trial.cell.interval.unwrap_or(Interval::Never);
+    let write_bytes = tuning.write_bytes.max(1) as f64;
+    Some(written % entries_in(interval, write_per_s(tuning), write_bytes))
+}
+
+fn entries_in(interval: Interval, write_per_s: f64, write_bytes: f64) -> f64 {
+    match interval {
+        Interval::Entries(entries) => entries as f64,
+        Interval::Bytes(bytes) => bytes as f64 / write_bytes,
+        Interval::Seconds(seconds) => seconds * write_per_s,
+        Interval::Never => f64::INFINITY,
+    }
 }
 
 /// Entries committed in a second, as seen; of a system that does not tell, as the load aims at.

@@ -58,15 +58,9 @@ impl Tested {
                     told = log;
                 }
                 Some(Purpose::Recovery { variant, round }) if variant == of => {
-                    let waited = trial
-                        .repeat
-                        .recoveries
-                        .iter()
-                        .filter_map(|one| tuning.measure().of(one));
-                    let ended: Option<Vec<f64>> =
-                        waited.clone().map(|one| one.reading().exact()).collect();
-                    rounds.extend(ended.and_then(|all| mean(&all)).map(|ms| (round, ms)));
-                    recoveries.extend(waited);
+                    let mean = trial.repeat.mean_ms(tuning.measure());
+                    rounds.extend(mean.map(|ms| (round, ms)));
+                    recoveries.extend(trial.repeat.waited(tuning.measure()));
                     if method == Method::Runs && !trial.repeat.run.is_empty() {
                         costs.push(&trial.repeat.cost);
                     }

@@ -3,6 +3,7 @@
 //! `sweep.json` (the grid and what is known before anything runs) and `calibration.json` are written once,
 //! `repeats.jsonl` grows by a line as each run ends. All of a sweep's pages and figures come from these.
 
+use super::Measure;
 use crate::records::reading::Reading;
 use crate::records::recorded::Program;
 use crate::records::stretch::Stretch;
@@ -46,26 +47,20 @@ impl Scenario {
 
     /// Whether clients are to miss the service until others have taken over or the servers are back.
     pub fn takes_service(self) -> bool {
-        match self {
-            Scenario::Control | Scenario::KillFollower | Scenario::Lag => false,
-            Scenario::KillLeader
-            | Scenario::KillAll
-            | Scenario::PowerLoss
-            | Scenario::Partition
-            | Scenario::LoseEverything => true,
+        self.hits_all() || matches!(self, Scenario::KillLeader | Scenario::Partition)
+    }
+
+    /// The duration that targets are about.
+    pub fn measure(self) -> Measure {
+        match self.takes_service() {
+            true => Measure::Service,
+            false => Measure::Restart,
         }
     }
 
     /// Whether servers end and start again, so that they recover from what they stored.
     pub fn restarts(self) -> bool {
-        match self {
-            Scenario::Control | Scenario::Lag | Scenario::Partition => false,
-            Scenario::KillLeader
-            | Scenario::KillFollower
-            | Scenario::KillAll
-            | Scenario::PowerLoss
-            | Scenario::LoseEverything => true,
-        }
+        self.hits_all() || matches!(self, Scenario::KillLeader | Scenario::KillFollower)
     }
 
     /// Whether all servers are hit, so that nobody can take over and service waits for their restart.
@@ -328,6 +323,21 @@ impl Cell {
     }
 }
 
+impl Repeat {
+    /// How long its recoveries took.
+    pub fn waited(&self, measure: Measure) -> impl Iterator<Item = Waited> + Clone {
+        self.recoveries
+            .iter()
+            .filter_map(move |one| measure.of(one))
+    }
+
+    /// Their mean, if all were seen to end.
+    pub(crate) fn mean_ms(&self, measure: Measure) -> Option<f64> {
+        let ended = self.waited(measure).map(|one| one.reading().exact());
+        Some(Measured::of(&ended.collect::<Option<Vec<_>>>()?)?.mean)
+    }
+}
+
 impl Sweep {
     /// The cell of this number.
     pub fn cell(&self, number: u32) -> Option<&Cell> {
@@ -337,6 +347,11 @@ impl Sweep {
     /// The recoveries of a cell, in the order of its runs.
     pub fn recoveries_of(&self, cell: u32) -> impl Iterator<Item = &Recovered> {
         self.repeats_of(cell).flat_map(|repeat| &repeat.recoveries)
+    }
+
+    /// How long these took.
+    pub(crate) fn waited(&self, cell: u32, measure: Measure) -> Vec<Waited> {
+        Vec::from_iter(self.recoveries_of(cell).filter_map(|one| measure.of(one)))
     }
 
     /// The runs of a cell, in their order.

@@ -63,10 +63,7 @@ pub struct Trial {
 impl Tuning {
     /// What the target is about.
     pub fn measure(&self) -> Measure {
-        match self.after.takes_service() {
-            true => Measure::Service,
-            false => Measure::Restart,
-        }
+        self.after.measure()
     }
 
     /// Those of the fault that the target is for.

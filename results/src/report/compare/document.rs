@@ -1,6 +1,7 @@
 //! All that is said of a comparison. What changed comes first.
 
 use super::headline;
+use crate::amounts::{or_else, ranged};
 use crate::analysis::metrics::{Unit, reading, value};
 use crate::analysis::statistics::Interval;
 use crate::analysis::statistics::family::Design;
@@ -10,6 +11,7 @@ use crate::report::document::{
     Block, Document, Facts, Rows, Section, Text, bad, code, explained, footer, good, heading, texts,
 };
 use crate::report::plots::{changes, overlay};
+use itertools::Itertools;
 
 const HOW_TO_READ: &str = "The figures of each side are typical of its runs. The true difference lies in the range in \
     brackets with 99 % confidence.";
@@ -31,10 +33,7 @@ pub fn document(comparison: &Comparison) -> Document {
         .more(method(comparison));
     let sections = groups.chain([conditions]);
     // Comparisons of earlier versions have only the counts.
-    let sentence = match comparison.sentence.as_str() {
-        "" => comparison.sentence(),
-        sentence => sentence.to_owned(),
-    };
+    let sentence = or_else(&comparison.sentence, &comparison.sentence());
     let facts = Facts::default()
         .with("base", code(&comparison.base))
         .with("new", code(&comparison.new));
@@ -84,11 +83,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
             Block::List(runs.paths.iter().map(code).collect()),
         ]
     });
-    let title = if group.name.is_empty() {
-        "Measures"
-    } else {
-        &group.name
-    };
+    let title = or_else(&group.name, "Measures");
     let picture = changes(group)
         .into_iter()
         .map(|picture| Block::Picture(picture, false));
@@ -134,7 +129,7 @@ fn verdict(row: &Row, group: &Group) -> Text {
 fn about(group: &Group) -> Vec<String> {
     let mut lines = Vec::new();
     lines.push(format!(
-        "{} and {} runs{}{}",
+        "{} and {} runs{}; {}",
         group.base.paths.len(),
         group.new.paths.len(),
         match group.design {
@@ -176,53 +171,27 @@ fn about(group: &Group) -> Vec<String> {
 }
 
 fn verdicts(group: &Group) -> String {
-    let sides = [("base", &group.base), ("new", &group.new)];
-    let said: Vec<String> = sides
-        .into_iter()
-        .flat_map(|(side, runs)| {
-            [
-                (side, runs.invalid, "invalid"),
-                (side, runs.unknown, "unknown"),
-            ]
-        })
-        .filter(|(_, count, _)| *count > 0)
-        .map(|(side, count, word)| format!("{count} of {side} {word}"))
-        .collect();
-    match said.is_empty() {
-        true => "; all passed the correctness checks".to_owned(),
-        false => format!("; {}", said.join(", ")),
-    }
+    let counts = [
+        (group.base.invalid, "base invalid"),
+        (group.base.unknown, "base unknown"),
+        (group.new.invalid, "new invalid"),
+        (group.new.unknown, "new unknown"),
+    ];
+    let seen = counts.iter().filter(|(count, _)| *count > 0);
+    let said = seen.map(|(n, what)| format!("{n} of {what}")).join(", ");
+    or_else(said, "all passed the correctness checks")
 }
 
 /// The change with its interval, or a dash.
 fn change(row: &Row) -> String {
-    let with =
-        |said: String, interval: Option<Interval>, show: &dyn Fn(f64) -> String| match interval {
-            Some(Interval { low, high }) => format!("{said} ({} to {})", show(low), show(high)),
-            None => said,
-        };
+    let ends = |interval: Option<Interval>| interval.map(|one| (one.low, one.high));
     match row.change {
         None => "-".to_owned(),
-        Some(Change::Absolute {
-            value: 0.0,
-            interval:
-                Some(Interval {
-                    low: 0.0,
-                    high: 0.0,
-                }),
-        }) => "none".to_owned(),
-        Some(Change::Relative { value, interval }) => {
-            let show = |ratio: f64| percent(ratio);
-            with(percent(value), interval, &show)
-        }
-        Some(Change::Absolute {
-            value: difference,
-            interval,
-        }) => {
-            let unit = row.unit();
-            let show = |amount: f64| signed(amount, unit);
-            with(signed(difference, unit), interval, &show)
-        }
+        Some(Change::Relative { value, interval }) => ranged(value, ends(interval), percent),
+        Some(Change::Absolute { value, interval }) => match (value, ends(interval)) {
+            (0.0, Some((0.0, 0.0))) => "none".to_owned(),
+            (_, ends) => ranged(value, ends, |amount| signed(amount, row.unit())),
+        },
     }
 }
 

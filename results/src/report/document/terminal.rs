@@ -4,6 +4,7 @@
 use super::table::titles;
 use super::words::{Look, Text, Tone};
 use super::{Block, Card, Document, Facts, Section, Table};
+use itertools::Itertools;
 use tabled::builder::Builder;
 use tabled::settings::object::Columns;
 use tabled::settings::{Alignment, Modify, Padding, Style};
@@ -48,15 +49,7 @@ impl Table {
         for row in &self.rows {
             rows.push_record(shown().map(|(at, _)| plain(&row.cells[at])));
         }
-        let mut table = rows.build();
-        table.with(Style::empty()).with(Padding::new(0, 2, 0, 0));
-        for (place, (_, column)) in shown().enumerate() {
-            if column.number {
-                table.with(Modify::new(Columns::one(place)).with(Alignment::right()));
-            }
-        }
-        table.with(Modify::new(Columns::first()).with(Padding::new(2, 2, 0, 0)));
-        trimmed(&table.to_string())
+        aligned(rows, shown().positions(|(_, column)| column.number))
     }
 }
 
@@ -133,19 +126,19 @@ fn pairs(pairs: &Facts) -> String {
     for (name, value) in &pairs.0 {
         rows.push_record([word(name).into_owned(), plain(value)]);
     }
-    let mut table = rows.build();
-    table
-        .with(Style::empty())
-        .with(Padding::zero())
-        .with(Modify::new(Columns::first()).with(Padding::new(2, 2, 0, 0)));
-    trimmed(&table.to_string())
+    aligned(rows, [])
 }
 
-/// Without blanks at the ends of lines.
-fn trimmed(text: &str) -> String {
-    text.lines()
-        .map(|line| format!("{}\n", line.trim_end()))
-        .collect()
+/// In columns, those of `numbers` to the right; without blanks at the ends of lines.
+fn aligned(rows: Builder, numbers: impl IntoIterator<Item = usize>) -> String {
+    let mut table = rows.build();
+    table.with(Style::empty()).with(Padding::new(0, 2, 0, 0));
+    table.modify(Columns::first(), Padding::new(2, 2, 0, 0));
+    for place in numbers {
+        table.modify(Columns::one(place), Alignment::right());
+    }
+    let trimmed = |line: &str| format!("{}\n", line.trim_end());
+    table.to_string().lines().map(trimmed).collect()
 }
 
 /// In a line. Of a link to a file, the file says more than its text.

@@ -47,7 +47,10 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
                 let middle = y + LANE / 2;
                 let small = Font::SMALL.size(10.0);
                 canvas.label(name, (left - 8, middle), small, Side::Right);
-                let bins = bins(recorded, time, *node, connection);
+                let counts = time.served(recorded, |probe| {
+                    probe.connection == connection && node.is_none_or(|node| probe.node == node)
+                });
+                let bins = Vec::from_iter(counts.into_iter().map(bin));
                 for (x, bin) in time.stretches(&bins) {
                     let (y, color) = match bin {
                         Bin::NoProbes => continue,
@@ -62,29 +65,11 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
     })
 }
 
-fn bins(
-    recorded: &Recorded,
-    time: &Timeline,
-    node: Option<&str>,
-    connection: Connection,
-) -> Vec<Bin> {
-    let mut counts = vec![(0u32, 0u32); time.bins()];
-    for probe in &recorded.probes {
-        if probe.connection == connection
-            && node.is_none_or(|node| probe.node == node)
-            && let Some(bin) = time.bin_of(probe.intended)
-        {
-            counts[bin].0 += u32::from(served(probe, &recorded.method));
-            counts[bin].1 += 1;
-        }
+fn bin(served_of_all: (u32, u32)) -> Bin {
+    match served_of_all {
+        (_, 0) => Bin::NoProbes,
+        (served, all) if served == all => Bin::Served,
+        (0, _) => Bin::NotServed,
+        _ => Bin::Partly,
     }
-    counts
-        .into_iter()
-        .map(|counted| match counted {
-            (_, 0) => Bin::NoProbes,
-            (served, all) if served == all => Bin::Served,
-            (0, _) => Bin::NotServed,
-            _ => Bin::Partly,
-        })
-        .collect()
 }

@@ -34,9 +34,9 @@ pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Picture)
 }
 
 fn one(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture {
-    let marks = marks(fault, rto);
+    let marks = Vec::from_iter(rto.timeline.iter().filter(|one| is_shown(one.moment, rto)));
     let spans = spans(rto, fault.heal_ms.map(|heal| (heal - t0).max(0.0)));
-    let ends = marks.iter().filter_map(|mark| mark.at);
+    let ends = marks.iter().filter_map(|mark| mark.at_ms);
     let ends = ends.chain(spans.iter().map(|span| span.to));
     let longest = ends.fold(200.0, f64::max);
     let title = format!(
@@ -51,7 +51,7 @@ fn one(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture {
     let x = since_fault(&frame, longest * 0.12, longest);
     Picture::draw(name, title, frame, |canvas| {
         let healed = marks.iter().find(|mark| mark.moment == Moment::Healed);
-        let healed = healed.and_then(|mark| mark.at).unwrap_or(longest);
+        let healed = healed.and_then(|mark| mark.at_ms).unwrap_or(longest);
         let lasted = (x.at(0.0), x.at(healed));
         canvas.bar(lasted, (frame.top, frame.bottom), fault.color().into(), 0.1);
         times(canvas, &x);
@@ -59,7 +59,7 @@ fn one(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture {
         let mut y = frame.top + LOAD + GAP + ROW / 2;
         for mark in &marks {
             row_name(canvas, mark.moment.name(), y);
-            draw_mark(canvas, &x, mark, y);
+            draw_mark(canvas, &x, fault, mark, y);
             y += ROW;
         }
         for span in &spans {
@@ -77,24 +77,27 @@ fn row_name(canvas: &mut Canvas, name: &str, y: i32) {
     canvas.label(name, (canvas.frame.left - 12, y), Font::NAME, Side::Right);
 }
 
-/// A row of the timeline.
-struct Mark {
-    moment: Moment,
-    at: Option<f64>,
-    text: String,
-    color: Color,
+/// A fault that left the leader and the majority alone has no election to wait for, and one that nobody noticed no first
+/// success.
+fn is_shown(moment: Moment, rto: &Rto) -> bool {
+    match moment {
+        Moment::Detected | Moment::Elected => rto.due,
+        Moment::FirstOkNew | Moment::FirstOkKept | Moment::FirstWrite => !rto.below_resolution,
+        _ => true,
+    }
 }
 
-fn marks(fault: &FaultSummary, rto: &Rto) -> Vec<Mark> {
-    let text = |milestone: &Milestone| match milestone.at_ms {
-        Some(_) if milestone.moment == Moment::Effective => {
-            let at = fault.effective_ms.unwrap_or_default();
-            format!("t0, {} into the run", duration(at))
-        }
-        Some(_) => milestone.written(),
-        None => shortened(milestone.reason.as_deref().unwrap_or("not known")),
+fn draw_mark(canvas: &mut Canvas, x: &Axis, fault: &FaultSummary, mark: &Milestone, y: i32) {
+    let from = x.at(0.0);
+    let Some(to) = mark.at_ms.map(|ms| x.at(ms)) else {
+        let why = shortened(mark.reason.as_deref().unwrap_or("not known"));
+        return canvas.label(why, (from + 8, y), Font::SMALL, Side::Left);
     };
-    let color = |moment| match moment {
+    let text = match (mark.moment, fault.effective_ms) {
+        (Moment::Effective, Some(at)) => format!("t0, {} into the run", duration(at)),
+        _ => mark.written(),
+    };
+    let color = match mark.moment {
         Moment::Effective => fault.color().into(),
         Moment::FirstFailed | Moment::FirstOkNew | Moment::FirstOkKept | Moment::FirstWrite => {
             Color::Red
@@ -105,35 +108,9 @@ fn marks(fault: &FaultSummary, rto: &Rto) -> Vec<Mark> {
         Moment::HealBegun | Moment::Healed => Color::Muted,
         Moment::Rejoined => Color::Green,
     };
-    // A fault that left the leader and the majority alone has no election to wait for, and one that nobody
-    // noticed no first success.
-    let shown = |milestone: &&Milestone| match milestone.moment {
-        Moment::Detected | Moment::Elected => rto.due,
-        Moment::FirstOkNew | Moment::FirstOkKept | Moment::FirstWrite => !rto.below_resolution,
-        _ => true,
-    };
-    rto.timeline
-        .iter()
-        .filter(shown)
-        .map(|milestone| Mark {
-            moment: milestone.moment,
-            at: milestone.at_ms,
-            text: text(milestone),
-            color: color(milestone.moment),
-        })
-        .collect()
-}
-
-fn draw_mark(canvas: &mut Canvas, x: &Axis, mark: &Mark, y: i32) {
-    let from = x.at(0.0);
-    match mark.at.map(|ms| x.at(ms)) {
-        None => canvas.label(&mark.text, (from + 8, y), Font::SMALL, Side::Left),
-        Some(to) => {
-            canvas.bar((from, to), (y - 1, y + 1), mark.color, 0.55);
-            canvas.dot((to, y), 5, mark.color, 1.0);
-            canvas.label(&mark.text, (to + 12, y), Font::NAME.size(11.5), Side::Left);
-        }
-    }
+    canvas.bar((from, to), (y - 1, y + 1), color, 0.55);
+    canvas.dot((to, y), 5, color, 1.0);
+    canvas.label(text, (to + 12, y), Font::NAME.size(11.5), Side::Left);
 }
 
 fn shortened(reason: &str) -> String {

@@ -14,6 +14,7 @@ mod strips;
 pub mod sweep;
 mod timeline;
 
+use crate::amounts::rate;
 use crate::analysis::measure::Results;
 use crate::records::folder::{Folder, Result, io_error, replace};
 use crate::records::recorded::Recorded;
@@ -64,11 +65,6 @@ pub fn draw(recorded: &Recorded, results: &Results) -> Plots {
         chains: chains::draw(recorded, results, &time),
         recovery: milestones::each(recorded, results),
     }
-}
-
-/// A number of things in a second.
-fn rate(value: f64) -> String {
-    format!("{}/s", crate::amounts::count(value.round() as u64))
 }
 
 impl Folder {

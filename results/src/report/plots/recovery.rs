@@ -179,7 +179,7 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
 
 /// The bar of the service: noticed, new leader, first success, then thinner until it was steady.
 fn segments(canvas: &mut Canvas, x: &Axis, times: &Times<'_>, y: (i32, i32)) {
-    let open = times.rto.censored.iter().any(|c| c == "first_success");
+    let open = times.rto.cut_off("first_success");
     let away = times.first_success.or(open.then_some(times.rto.window_ms));
     let mut from = 0.0;
     if let Some(first) = away {

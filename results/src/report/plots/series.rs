@@ -60,13 +60,7 @@ impl Series {
                 |bin: &Vec<u64>| nearest_rank(bin, quantile).map(|ns: u64| short(ns as f64 / 1e6));
             latencies.iter().map(of).collect()
         };
-        let mut probes = vec![(0u32, 0u32); bins];
-        for probe in &recorded.probes {
-            if let Some(bin) = time.bin_of(probe.intended) {
-                probes[bin].0 += u32::from(served(probe, &recorded.method));
-                probes[bin].1 += 1;
-            }
-        }
+        let probes = time.served(recorded, |_| true);
         let per_second = 1e9 / time.bin() as f64;
         let rates = |counts: Vec<u64>| -> Vec<f64> {
             let rate = |n| (n as f64 * per_second).round();

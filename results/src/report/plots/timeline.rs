@@ -1,8 +1,10 @@
 //! What the pictures over the time of a run share: their scale, its bins, and the faults as bands behind them.
 
 use crate::analysis::measure::lives;
+use crate::analysis::measure::served;
 use crate::records::recorded::Recorded;
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Picture, Side, width};
+use checker::history::observed::Probe;
 
 /// Times are in nanoseconds since the start.
 pub(super) struct Timeline {
@@ -79,6 +81,18 @@ impl Timeline {
         (self.from..self.to)
             .contains(&time)
             .then(|| ((time - self.from) / self.bin()) as usize)
+    }
+
+    /// Of each bin, how many of the wanted probes were served, and how many there were.
+    pub fn served(&self, recorded: &Recorded, wanted: impl Fn(&Probe) -> bool) -> Vec<(u32, u32)> {
+        let mut counts = vec![(0, 0); self.bins()];
+        for probe in recorded.probes.iter().filter(|probe| wanted(probe)) {
+            if let Some(bin) = self.bin_of(probe.intended) {
+                counts[bin].0 += u32::from(served(probe, &recorded.method));
+                counts[bin].1 += 1;
+            }
+        }
+        counts
     }
 
     /// Neighbouring bins that are alike as one stretch of the picture.

@@ -15,11 +15,6 @@ impl Milestone {
 }
 
 impl Results {
-    /// Length of the load phase.
-    pub fn load_seconds(&self) -> f64 {
-        self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
-    }
-
     /// A time until clients were served: under the probe interval it is only known to be shorter.
     pub(crate) fn restored(&self, value_ms: Option<f64>) -> String {
         known_to(self.rto.resolution_ms, value_ms)

@@ -48,6 +48,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         Some(not_exercised(results)),
         Some(circumstances(results, spec)),
     ];
+    let faults = crate::amounts::listed(&results.nemesis).unwrap_or("no faults".into());
     let said = std::iter::once(&results.reason).chain(&run.remarks);
     let begun = match run.started.as_str() {
         "" => String::new(),
@@ -56,7 +57,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
     Document {
         title: format!("{} {} seed {}", results.system, run.name, results.seed),
         verdict: Some((results.valid.into(), results.valid.to_string())),
-        heading: format!("{} under {}", results.system, listed(&results.nemesis)).into(),
+        heading: format!("{} under {faults}", results.system).into(),
         said: texts(said),
         facts: facts(results),
         figures: figures(results),
@@ -85,8 +86,8 @@ fn facts(results: &Results) -> Facts {
     let (run, ops) = (&results.run, &results.ops);
     // Of the load alone: the final reads come after it.
     let rate = Metric::by_name("throughput.ok").and_then(|metric| metric.of(results));
-    let rate = rate.map_or(String::new(), |rate| {
-        format!(", {}/s", count(rate.round() as u64))
+    let rate = rate.map_or(String::new(), |ok| {
+        format!(", {}", crate::amounts::rate(ok))
     });
     let effective = results.faults.iter().filter(|fault| fault.effective);
     let whole = format!(
@@ -307,13 +308,5 @@ fn circumstances(results: &Results, spec: &str) -> Section {
             Text::from("All settings (") + code("spec.yaml") + ")",
             vec![Block::Verbatim(spec.to_owned())],
         )),
-    }
-}
-
-fn listed(names: &[String]) -> String {
-    match names {
-        [] => "no faults".to_owned(),
-        [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
     }
 }

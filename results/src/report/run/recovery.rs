@@ -109,7 +109,7 @@ pub fn fault_by_fault(results: &Results) -> Table {
             return format!("see {later}");
         }
         match ms {
-            None if rto.censored.iter().any(|cut_off| cut_off == name) => longer(rto.window_ms),
+            None if rto.cut_off(name) => longer(rto.window_ms),
             ms => results.restored(ms),
         }
     };

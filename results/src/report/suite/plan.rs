@@ -2,6 +2,7 @@
 
 use crate::report::document::{Rows, Table};
 use crate::suite::{Plan, Test};
+use itertools::Itertools;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -37,12 +38,7 @@ fn faults(spec: &Value) -> String {
     if kinds.is_empty() {
         kinds.extend(listed("nemesis").filter_map(Value::as_str));
     }
-    let mut seen = BTreeSet::new();
-    kinds.retain(|kind| seen.insert(*kind));
-    match kinds.join("+") {
-        none if none.is_empty() => "none".to_owned(),
-        faults => faults,
-    }
+    crate::amounts::or_else(kinds.iter().unique().join("+"), "none")
 }
 
 fn few(seeds: &[u64]) -> String {

@@ -1,6 +1,7 @@
 //! All that is said of a sweep: the answer first.
 
 use super::words::{self, percent};
+use crate::amounts::{assigned, rate};
 use crate::amounts::{count, duration, optional};
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, badged, code, explained, footer,
@@ -67,7 +68,7 @@ fn violations(sweep: &Sweep, findings: &Findings) -> impl Iterator<Item = Card> 
 fn changes(findings: &Findings) -> Section {
     let rows = Rows::of(&findings.effects).text("after", |one| one.scenario.name());
     let rows =
-        effects::columns(rows, |one| &one.effect).text("with", |one| words::assigned(&one.held));
+        effects::columns(rows, |one| &one.effect).text("with", |one| assigned(&one.held, " "));
     let how = (!findings.effects.is_empty()).then(|| explained(effects::HOW_TO_READ));
     Section::new("effects", "What changes a recovery")
         .more(rows)
@@ -225,14 +226,9 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
         return section
             .more("No scenario hit all servers, so none could lose what a majority had.");
     }
-    let settings = |loss: &&Loss| {
-        sweep
-            .cell(loss.cell)
-            .map(|cell| words::assigned(&cell.settings))
-    };
     let rows = Rows::of(&findings.losses)
         .text("scenario", |loss| loss.scenario.name())
-        .text("settings", |loss| code(settings(loss).unwrap_or_default()))
+        .text("settings", |loss| settings(sweep, loss.cell))
         .text("may lose", |loss| words::allowed(loss))
         .text("lost", |loss| words::lost(loss))
         .number("worst run", |loss| duration(loss.worst_seconds * 1e3))
@@ -253,16 +249,11 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
 }
 
 fn cost(sweep: &Sweep, findings: &Findings) -> Section {
-    let settings = |cost: &&Costs| {
-        sweep
-            .cell(cost.cell)
-            .map(|cell| words::assigned(&cell.settings))
-    };
     let rows = Rows::of(&findings.costs)
-        .text("settings", |cost| code(settings(cost).unwrap_or_default()))
+        .text("settings", |cost| settings(sweep, cost.cell))
         .number("runs", |cost| cost.runs)
         .number("entries (95 %)", |cost| {
-            words::spread(cost.entries_per_s, words::rate)
+            words::spread(cost.entries_per_s, rate)
         })
         .number("of that without checkpoints", |cost| {
             words::spread(cost.kept, percent)
@@ -348,4 +339,9 @@ fn method(sweep: &Sweep, findings: &Findings) -> Section {
             ))
         .more(rows)
         .more(facts)
+}
+
+fn settings(sweep: &Sweep, cell: u32) -> Text {
+    let settings = sweep.cell(cell).map(|cell| assigned(&cell.settings, " "));
+    code(settings.unwrap_or_default())
 }

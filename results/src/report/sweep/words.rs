@@ -1,6 +1,7 @@
 //! Findings in words: what page, terminal and Markdown share.
 
 use crate::amounts;
+use crate::amounts::{or_else, ranged, rate};
 use crate::analysis::metrics::{Unit, reading};
 use crate::sweep::{
     Durability, ENOUGH, Findings, Fit, Judged, Loss, Measured, Quantile, Recommendation, Scenario,
@@ -86,10 +87,7 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
 }
 
 pub fn named(one: &Judged) -> String {
-    match one.settings.is_empty() {
-        true => "the settings of the base".to_owned(),
-        false => one.settings.clone(),
-    }
+    or_else(&one.settings, "the settings of the base")
 }
 
 pub fn target(target: Target) -> String {
@@ -137,35 +135,16 @@ pub fn long(seconds: f64) -> String {
 
 /// `312 ms (298 ms to 330 ms)`.
 pub fn mean(summary: &Summary) -> String {
-    match (summary.mean_ms, summary.mean_low_ms, summary.mean_high_ms) {
-        (Some(mean), Some(low), Some(high)) => format!(
-            "{} ({} to {})",
-            amounts::duration(mean),
-            amounts::duration(low),
-            amounts::duration(high)
-        ),
-        (Some(mean), _, _) => amounts::duration(mean),
-        (None, _, _) if summary.censored > 0 => {
-            format!("none: {} not seen to end", summary.censored)
-        }
-        (None, _, _) => "-".to_owned(),
-    }
-}
-
-pub fn spread(spread: Option<Spread>, text: impl Fn(f64) -> String) -> String {
-    match spread {
+    let range = summary.mean_low_ms.zip(summary.mean_high_ms);
+    match summary.mean_ms {
+        Some(mean) => ranged(mean, range, amounts::duration),
+        None if summary.censored > 0 => format!("none: {} not seen to end", summary.censored),
         None => "-".to_owned(),
-        Some(Spread {
-            mean,
-            low: Some(low),
-            high: Some(high),
-        }) => format!("{} ({} to {})", text(mean), text(low), text(high)),
-        Some(Spread { mean, .. }) => text(mean),
     }
 }
 
-pub fn rate(value: f64) -> String {
-    format!("{}/s", amounts::count(value.round() as u64))
+pub fn spread(spread: Option<Spread>, text: impl Fn(f64) -> String) -> Option<String> {
+    spread.map(|spread| ranged(spread.mean, spread.low.zip(spread.high), text))
 }
 
 /// Whole ones: what a few runs tell is no finer.
@@ -237,12 +216,7 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
     let speed = |bytes: f64| format!("{}/s", amounts::size(bytes.round() as u64));
     let row = |name, measured: Option<Measured>, text: &dyn Fn(f64) -> String| {
         let text = measured.map_or("not measured".to_owned(), |one| {
-            format!(
-                "{} ({} to {})",
-                text(one.mean),
-                text(one.least),
-                text(one.most)
-            )
+            ranged(one.mean, Some((one.least, one.most)), text)
         });
         (name, text, measured.map_or(0, |one| one.n))
     };
@@ -317,14 +291,6 @@ pub fn overheads(findings: &Findings) -> String {
 pub fn interval(seconds: f64, at_most: bool) -> String {
     let bound = if at_most { "≤ " } else { "" };
     format!("{bound}{}", long(seconds))
-}
-
-/// `checkpoint.every=1000 sync=always`.
-pub fn assigned(settings: &BTreeMap<String, String>) -> String {
-    let words = settings
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"));
-    words.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -167,7 +167,7 @@ fn runs(tuning: &Tuning) -> Section {
         .text("setting", |trial: &&Trial| {
             match trial.cell.settings.is_empty() {
                 true => "today's".into(),
-                false => code(words::assigned(&trial.cell.settings)),
+                false => code(crate::amounts::assigned(&trial.cell.settings, " ")),
             }
         })
         .number("recoveries", |trial| trial.repeat.recoveries.len())

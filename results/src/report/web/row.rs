@@ -138,14 +138,11 @@ impl Row {
 
     /// A run without results, as far as its spec tells of it.
     pub fn unjudged(id: &str, state: State, run: &Run) -> Self {
-        let folder = || id.rsplit('/').nth(1).unwrap_or(id).to_owned();
+        let folder = id.rsplit('/').nth(1).unwrap_or(id);
         Self {
             id: id.to_owned(),
             state,
-            name: match run.name.is_empty() {
-                true => folder(),
-                false => run.name.clone(),
-            },
+            name: crate::amounts::or_else(&run.name, folder),
             system: run.system.clone(),
             environment: run.environment.clone(),
             workload: run.workload.clone(),

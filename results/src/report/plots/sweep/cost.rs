@@ -52,11 +52,7 @@ fn bytes(value: f64) -> String {
 }
 
 fn alone(value: Option<f64>) -> Option<Spread> {
-    value.map(|mean| Spread {
-        mean,
-        low: None,
-        high: None,
-    })
+    value.map(|mean| Spread::new(mean, None))
 }
 
 /// The pictures that there are numbers for.

@@ -100,12 +100,7 @@ impl Scale {
 }
 
 fn amount(interval: Interval) -> Option<f64> {
-    match interval {
-        Interval::Entries(entries) => Some(entries as f64),
-        Interval::Bytes(bytes) => Some(bytes as f64),
-        Interval::Seconds(seconds) => Some(seconds),
-        Interval::Never => None,
-    }
+    (interval != Interval::Never).then(|| crate::analysis::sweep::rank(interval))
 }
 
 /// As it stands below the scale and in tables.
