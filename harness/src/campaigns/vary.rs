@@ -5,6 +5,7 @@
 
 use crate::exit::{Failure, Result};
 use crate::spec::{Setting, Spec};
+use itertools::Itertools;
 use serde::de::{Error as _, MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -46,15 +47,11 @@ impl Axes {
 
     /// The last name changes fastest. One empty combination of no names.
     pub fn combinations(&self) -> Vec<Vec<(&str, &Value)>> {
-        let mut all = vec![Vec::new()];
-        for (name, values) in &self.0 {
-            let with = |so_far: &Vec<_>, value| [&so_far[..], &[(name.as_str(), value)]].concat();
-            let longer = all
-                .iter()
-                .flat_map(|so_far| values.iter().map(move |value| with(so_far, value)));
-            all = longer.collect();
-        }
-        all
+        let axes = self
+            .0
+            .iter()
+            .map(|(name, values)| values.iter().map(|value| (name.as_str(), value)));
+        axes.multi_cartesian_product().collect()
     }
 }
 
@@ -129,11 +126,7 @@ pub fn assign(fields: &mut Mapping, name: &str, value: Value) -> bool {
 
 impl Serialize for Axes {
     fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(self.0.len()))?;
-        for (name, values) in &self.0 {
-            map.serialize_entry(name, values)?;
-        }
-        map.end()
+        serializer.collect_map(self.0.iter().map(|(name, values)| (name, values)))
     }
 }
 
@@ -163,8 +156,7 @@ impl<'de> Deserialize<'de> for Axes {
                     if axes.iter().any(|(known, _)| *known == name) {
                         return error("named twice");
                     }
-                    let twice = |(at, value)| values[..at].contains(value);
-                    if values.iter().enumerate().any(twice) {
+                    if !values.iter().all_unique() {
                         return error("a value is there twice");
                     }
                     axes.push((name, values));

@@ -4,6 +4,7 @@
 //! others all go, or with a limit of bytes only the oldest, until the store is within it.
 
 use super::survey::{Claim, StoredRun};
+use itertools::Itertools;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,11 +48,7 @@ impl Decision {
 
 /// One decision for each run, in their order.
 pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
-    let newest_first = {
-        let mut order: Vec<usize> = (0..found.len()).collect();
-        order.sort_by_key(|at| found[*at].age);
-        order
-    };
+    let newest_first = Vec::from_iter((0..found.len()).sorted_by_key(|at| found[*at].age));
     let mut decisions = vec![Decision::stays(""); found.len()];
     let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
     for at in &newest_first {
@@ -70,10 +67,7 @@ pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
     if let Some(most) = rules.bytes {
         let mut held: u64 = found.iter().map(|run| run.bytes).sum();
         for at in newest_first.iter().rev().filter(|at| found[**at].bytes > 0) {
-            if found[*at].empty {
-                continue;
-            }
-            if !decisions[*at].goes {
+            if found[*at].empty || !decisions[*at].goes {
                 continue;
             }
             match held > most {

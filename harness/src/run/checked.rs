@@ -6,6 +6,7 @@ use super::{machines, upgrade, workload};
 use crate::exit::{Failure, Result};
 use crate::spec::repeat::Repeat;
 use crate::spec::{Setting, Size, Span, Spec};
+use itertools::Itertools;
 use nemesis::{Kind, Surroundings};
 use results::Program;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,18 +43,9 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     upgrade::add_fault(&mut spec);
     let wanted = wanted(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
-    let mut kinds = match spec.schedule.as_slice() {
-        [] => spec
-            .nemesis
-            .iter()
-            .map(|name| kind(name))
-            .collect::<Result<Vec<_>>>()?,
-        faults => faults
-            .iter()
-            .map(|fault| fault.kind)
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect(),
+    let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
+        [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
+        faults => faults.iter().map(|one| one.kind).sorted().dedup().collect(),
     };
     workload::by_names(&spec.workloads)?;
     // The variable is there for strata; a flag means the system that it stands beside.

@@ -1,5 +1,6 @@
 //! What machine this is, for the report: a figure without its machine says nothing.
 
+use itertools::Itertools;
 use std::fs;
 
 /// Name and value, in the order to show.
@@ -17,7 +18,7 @@ pub fn facts() -> Vec<(String, String)> {
     fact("kernel", read("/proc/sys/kernel/osrelease"));
     fact(
         "load at start",
-        read("/proc/loadavg").map(|load| load.split(' ').take(3).collect::<Vec<_>>().join(" ")),
+        read("/proc/loadavg").map(|load| load.split(' ').take(3).join(" ")),
     );
     facts
 }

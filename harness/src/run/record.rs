@@ -6,6 +6,7 @@ use super::{machine, server_checks, upgrade, workload};
 use crate::exit::Result;
 use crate::spec::Spec;
 use crate::spec::stored::{BOOTS, SOURCES, Stored};
+use itertools::Itertools;
 use nemesis::{Kind, Plan};
 use results::{Folder, Marks, Method, Run};
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,10 +102,9 @@ impl Prepared {
 fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
     let planned = plan.kinds();
     let kinds = Kind::ALL.iter().filter(|kind| !planned.contains(kind));
-    let names: Vec<&str> = kinds.map(|kind| kind.name()).collect();
+    let names = kinds.map(|kind| kind.name()).join(", ");
     let mut sentences = Vec::new();
     if !names.is_empty() {
-        let names = names.join(", ");
         sentences.push(format!("Faults: none of these was planned: {names}."));
     }
     sentences.extend(missing.iter().map(|fault| format!("Fault {fault}.")));

@@ -5,6 +5,7 @@
 //! sweep or a suite writes are opened, and only regular ones.
 
 use crate::run_store::{self, Contents};
+use itertools::Itertools;
 use results::Folder;
 use std::fmt;
 use std::fs::{self, File, Metadata};
@@ -226,9 +227,7 @@ impl Store {
 fn entries(folder: &Path) -> impl Iterator<Item = String> + use<> {
     let read = fs::read_dir(folder).into_iter().flatten().flatten();
     let names = read.filter_map(|entry| entry.file_name().into_string().ok());
-    let mut names: Vec<String> = names.filter(|name| plain(name)).collect();
-    names.sort();
-    names.into_iter()
+    names.filter(|name| plain(name)).sorted()
 }
 
 /// When a file was changed last.

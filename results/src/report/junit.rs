@@ -10,6 +10,7 @@
 
 use crate::analysis::measure::Results;
 use checker::Validity;
+use itertools::Itertools;
 use std::fmt::Write;
 use text::shown::xml as escape;
 
@@ -138,7 +139,7 @@ impl Problem {
 }
 
 fn lines(text: &str) -> String {
-    Vec::from_iter(text.lines().map(escape)).join("\n")
+    text.lines().map(escape).join("\n")
 }
 
 impl Document {

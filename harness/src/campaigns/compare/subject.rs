@@ -236,7 +236,7 @@ fn subject(stored: &Stored) -> BTreeMap<String, String> {
 fn plain(value: &serde_json::Value) -> String {
     match value {
         serde_json::Value::String(text) => text.clone(),
-        serde_json::Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join("+"),
+        serde_json::Value::Array(items) => items.iter().map(plain).join("+"),
         other => other.to_string(),
     }
 }

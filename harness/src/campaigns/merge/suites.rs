@@ -3,6 +3,7 @@
 use super::{BUILD_ONCE, in_words, keep};
 use crate::campaigns::{self, same_program};
 use crate::exit::{At as _, Failure, Result};
+use itertools::Itertools;
 use results::report::Document;
 use results::suite::store::Night;
 use results::suite::{Plan, Run, Summary};
@@ -11,10 +12,8 @@ use std::path::{Path, PathBuf};
 /// Makes a night of all of them below `runs`, and shows it.
 pub fn suite(folders: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Document)> {
     let nights: Vec<Night> = folders.iter().map(|folder| Night::at(folder)).collect();
-    let mut plans: Vec<Plan> = Vec::new();
-    for night in &nights {
-        plans.push(night.header().map_err(Failure::usage)?);
-    }
+    let plans = nights.iter().map(Night::header).try_collect();
+    let plans: Vec<Plan> = plans.map_err(Failure::usage)?;
     let mut plan = joined(&plans, folders)?;
     let place = campaigns::suite::open(runs, &plan.name)?;
     let mut history = place.history().map_err(Failure::usage)?;

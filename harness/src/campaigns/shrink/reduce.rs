@@ -6,6 +6,7 @@
 //! was tried without.
 
 use crate::spec::{Size, Span, Spec};
+use itertools::Itertools;
 use nemesis::PlannedFault;
 use std::time::Duration;
 
@@ -151,7 +152,7 @@ fn fewer_faults(spec: &Spec) -> Vec<Spec> {
     if count == 0 {
         return Vec::new();
     }
-    let mut chosen = vec![Vec::new()];
+    let mut chosen: Vec<Vec<usize>> = vec![Vec::new()];
     let mut parts = 2.min(count);
     loop {
         let length = count.div_ceil(parts);
@@ -166,15 +167,12 @@ fn fewer_faults(spec: &Spec) -> Vec<Spec> {
         }
         parts = (parts * 2).min(count);
     }
-    let mut seen: Vec<Vec<usize>> = Vec::new();
-    for numbers in chosen {
-        if numbers.len() < count && !seen.contains(&numbers) {
-            seen.push(numbers);
-        }
-    }
+    chosen.retain(|numbers| numbers.len() < count);
     // The sort is stable: of equal length, the coarser cut stays first.
-    seen.sort_by_key(Vec::len);
-    seen.into_iter()
+    chosen.sort_by_key(Vec::len);
+    chosen
+        .into_iter()
+        .unique()
         .map(|numbers| {
             let faults = numbers.iter().map(|at| spec.schedule[*at].clone());
             with_faults(spec, faults.collect())

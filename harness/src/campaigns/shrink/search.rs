@@ -8,6 +8,7 @@ use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
 use checker::Validity;
+use itertools::Itertools;
 use results::Results;
 use results::amounts::several;
 use serde::Serialize;
@@ -135,7 +136,7 @@ impl Search {
 
     fn judge(&self, results: &Results) -> (AttemptEnd, String) {
         let invalid = invalid_checks(results);
-        let names = invalid.iter().cloned().collect::<Vec<_>>().join(", ");
+        let names = invalid.iter().cloned().join(", ");
         if !self.checks.is_disjoint(&invalid) {
             return (AttemptEnd::Failed, format!("fails: {names}"));
         }

@@ -4,6 +4,7 @@ use super::{Suite, Test, releases};
 use crate::exit::{Failure, Result};
 use crate::spec::Spec;
 use crate::spec::stored::Stored;
+use itertools::Itertools;
 use results::amounts::several;
 use results::report::document::{Document, Rows, Section, Text, cited, code};
 use results::suite::store::{self, Night};
@@ -205,9 +206,7 @@ impl Board {
                 row.known.by.clone().unwrap_or_default()
             })
             .wide(false)
-            .text("release", |row| {
-                Vec::from_iter(row.found.releases.clone()).join(", ")
-            })
+            .text("release", |row| row.found.releases.iter().join(", "))
             .number("found in", |row| row.found.said())
             .number("a run takes", |row| {
                 row.found

@@ -6,6 +6,7 @@
 
 use super::spec::{Seeds, Suite, Test};
 use crate::campaigns::expected_time;
+use itertools::Itertools;
 use results::suite::{Because, Ended, Plan, Run};
 use std::collections::HashSet;
 use std::time::Duration;
@@ -122,10 +123,8 @@ impl Standing<'_> {
         if self.left.is_none() {
             return Vec::new();
         }
-        let mut order: Vec<usize> = (0..self.suite.tests.len()).collect();
-        order.sort_by_key(|test| self.runs_of(*test).count());
-        order
-            .into_iter()
+        (0..self.suite.tests.len())
+            .sorted_by_key(|test| self.runs_of(*test).count())
             .map(|test| NextRun {
                 test,
                 seed: self.seldom_run_seed(test),

@@ -4,6 +4,7 @@ use super::board::{Known, control_of};
 use super::spec::{Overrides, Seeds, Suite, Test};
 use crate::campaigns::vary::{self, Axes};
 use crate::spec::{Span, Spec, check_name};
+use itertools::Itertools;
 use results::metrics::Metric;
 use results::suite::Expectations;
 use serde::Deserialize;
@@ -203,10 +204,9 @@ impl File<'_> {
             };
             tests.extend(self.tests_of(&entry, &extras, &Mapping::new())?);
         }
-        let mut names = BTreeSet::new();
-        match tests.iter().find(|test| !names.insert(test.name())) {
-            Some(test) => {
-                let problem = format!("tests: two are named {}", test.name());
+        match tests.iter().map(Test::name).duplicates().next() {
+            Some(name) => {
+                let problem = format!("tests: two are named {name}");
                 Err(self.yaml.refuse(&["tests"], problem))
             }
             None => Ok(tests),
@@ -266,8 +266,7 @@ impl File<'_> {
         let only = &self.overrides.only;
         for name in only {
             if !tests.iter().any(|test| test.name() == name) {
-                let known: BTreeSet<&str> = tests.iter().map(Test::name).collect();
-                let known = Vec::from_iter(known).join(", ");
+                let known = tests.iter().map(Test::name).sorted().join(", ");
                 return refuse(format!("--only {name}: no such test; there are {known}"));
             }
         }
@@ -451,7 +450,7 @@ fn plain(value: &Value) -> String {
     let text = match value {
         Value::Null => "none".to_owned(),
         Value::Sequence(items) if items.is_empty() => "none".to_owned(),
-        Value::Sequence(items) => items.iter().map(plain).collect::<Vec<_>>().join("-"),
+        Value::Sequence(items) => items.iter().map(plain).join("-"),
         other => vary::text(other),
     };
     let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
@@ -474,7 +473,7 @@ fn seeds(extras: &Extras, document: &Document) -> Result<Seeds, String> {
             Err(format!("repeats: {repeats} is outside 1 to {REPEATS_MOST}"))
         }
         Seeds::These(seeds) if seeds.is_empty() => Err("seeds: there is none".to_owned()),
-        Seeds::These(seeds) if BTreeSet::from_iter(seeds).len() != seeds.len() => {
+        Seeds::These(seeds) if !seeds.iter().all_unique() => {
             Err("seeds: one is named twice".to_owned())
         }
         _ => Ok(seeds),

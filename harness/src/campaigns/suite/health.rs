@@ -1,6 +1,7 @@
 //! What can be wrong with the machine during a run, so that a red is not laid on the store.
 
 use crate::run::machine;
+use itertools::Itertools;
 use results::amounts::{duration, size};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
@@ -37,7 +38,7 @@ impl Health {
                 duration(off.as_secs_f64() * 1e3)
             )
         });
-        Vec::from_iter(scarce.into_iter().chain([jump]).flatten()).join("; ")
+        scarce.into_iter().chain([jump]).flatten().join("; ")
     }
 }
 

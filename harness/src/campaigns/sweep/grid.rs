@@ -7,6 +7,7 @@ use crate::campaigns::vary::{self, Axes};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
 use crate::spec::Spec;
+use itertools::Itertools;
 use results::sweep::{Cell, Interval, Scenario};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -46,7 +47,7 @@ impl Grid {
             let numbers = self.points.iter().map(|point| point.cell.number);
             let cells = match numbers.clone().eq(1..=self.points.len() as u32) {
                 true => format!("1 to {}", self.points.len()),
-                false => Vec::from_iter(numbers.map(|number| number.to_string())).join(", "),
+                false => numbers.map(|number| number.to_string()).join(", "),
             };
             Failure::usage(format!("--cell {number}: there are the cells {cells}"))
         })
@@ -75,10 +76,17 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
         system: system.as_ref(),
         binary,
     };
+    let of_scenarios = sweep.scenarios.iter().flat_map(|one| one.vary.names());
     let mut grid = Grid {
         points: Vec::new(),
         left_out: Vec::new(),
-        varied: sweep.vary.names().map(str::to_owned).collect(),
+        varied: sweep
+            .vary
+            .names()
+            .chain(of_scenarios)
+            .unique()
+            .map_into()
+            .collect(),
         cases: Vec::new(),
         base: checked,
     };
@@ -87,11 +95,6 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
     builder.add(&mut grid, &sweep.vary, &common)?;
     for planned in own {
         let axes = sweep.vary.overridden(&planned.vary);
-        for name in axes.names() {
-            if !grid.varied.iter().any(|known| known == name) {
-                grid.varied.push(name.to_owned());
-            }
-        }
         builder.add(&mut grid, &axes, &[planned])?;
     }
     if let Some(part) = sweep.part {

@@ -7,6 +7,7 @@ use checker::explain::{Explanation, words};
 use checker::history::Operation;
 use checker::history::faults::Step;
 use checker::{Phase, Validity};
+use itertools::Itertools;
 use results::Folder;
 use results::report::document::{Block, Document, Facts, Section, Text, code, strong};
 use results::suite::store::Night;
@@ -94,12 +95,9 @@ fn steps<'h>(
             ),
         ))
     });
-    let mut steps: Vec<_> = operations
-        .map(|one| (one.invocation.time, request(case, one)))
-        .chain(faults)
-        .collect();
-    steps.sort();
-    steps.into_iter().map(|(_, step)| step).collect()
+    let requests = operations.map(|one| (one.invocation.time, request(case, one)));
+    let steps = requests.chain(faults).sorted();
+    steps.map(|(_, step)| step).collect()
 }
 
 /// The first crash in each log.
@@ -200,17 +198,14 @@ fn tested(case: &Case) -> Section {
         .program
         .iter()
         .map(|program| (std::path::Path::new(&program.path), &program.sha256));
-    let mut named = BTreeSet::new();
+    let files = case
+        .stored
+        .files
+        .iter()
+        .map(|file| (&*file.path, &file.sha256));
     // The program may have taken the place of an installed one.
-    for (path, hash) in program.chain(
-        case.stored
-            .files
-            .iter()
-            .map(|file| (&*file.path, &file.sha256)),
-    ) {
-        if named.insert(path.file_name()) {
-            facts = facts.with(format!("sha256 of {}", path.display()), code(hash));
-        }
+    for (path, hash) in program.chain(files).unique_by(|(path, _)| path.file_name()) {
+        facts = facts.with(format!("sha256 of {}", path.display()), code(hash));
     }
     let settings = case
         .settings

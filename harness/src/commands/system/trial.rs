@@ -11,6 +11,7 @@ use crate::spec::Spec;
 use checker::history::jsonl::single;
 use checker::store::{self, Store};
 use checker::{Key, Op, Outcome, Ret};
+use itertools::Itertools;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -315,12 +316,7 @@ impl Trial {
             };
             self.report.say("again", &served);
         }
-        let mut seen = Vec::new();
-        for op in reads.iter().rev() {
-            if seen.contains(&op) {
-                continue;
-            }
-            seen.push(op);
+        for op in reads.iter().rev().unique() {
             let expected = self.store.apply(op);
             let (outcome, lines) = client.trace(op, self.deadline()).await;
             let wrong = compare(op, &outcome, &expected);

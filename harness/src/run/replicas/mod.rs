@@ -14,6 +14,7 @@ use crate::interrupt::Interrupt;
 use checker::store::{self, Shape};
 use checker::{Event, Key, Mop, Op, Outcome, Ret, Value};
 use futures::future::join_all;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -60,7 +61,7 @@ struct Difference {
     stable: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Held {
     List(Vec<i64>),
@@ -210,12 +211,10 @@ pub async fn compare(
 
 impl Copies {
     fn why_unheard(&self) -> String {
-        Vec::from_iter(
-            self.unheard
-                .iter()
-                .map(|(node, why)| format!("{node}: {why}")),
-        )
-        .join("; ")
+        self.unheard
+            .iter()
+            .map(|(node, why)| format!("{node}: {why}"))
+            .join("; ")
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{Copies, Difference, FILE, Held};
 use checker::store::{self, Shape};
 use checker::{History, Key, Op, Phase, Value, Verdict};
+use itertools::Itertools;
 use results::amounts::count;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -160,9 +161,7 @@ type Holder<'a> = (&'a String, &'a Held);
 
 impl Difference {
     fn pairs(&self) -> impl Iterator<Item = (Holder<'_>, Holder<'_>)> {
-        self.held
-            .iter()
-            .flat_map(|one| self.held.iter().map(move |other| (one, other)))
+        self.held.iter().cartesian_product(&self.held)
     }
 }
 
@@ -178,13 +177,8 @@ impl Held {
 /// `Key 7: n1, n3 hold 4 elements; n2 holds 3 elements, without 2`.
 impl std::fmt::Display for Difference {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut groups: Vec<(&Held, Vec<&str>)> = Vec::new();
-        for (node, copy) in &self.held {
-            match groups.iter_mut().find(|(known, _)| *known == copy) {
-                Some((_, nodes)) => nodes.push(node),
-                None => groups.push((copy, vec![node])),
-            }
-        }
+        let holders = self.held.keys().into_group_map_by(|node| &self.held[*node]);
+        let groups = Vec::from_iter(holders.into_iter().sorted_by_key(|(_, nodes)| nodes[0]));
         let all = BTreeSet::from_iter(self.held.values().flat_map(Held::elements));
         let said = groups.iter().map(|(copy, nodes)| {
             let what = match copy {
@@ -220,7 +214,7 @@ impl std::fmt::Display for Difference {
             };
             format!(
                 "{} {} {what}",
-                nodes.join(", "),
+                nodes.iter().join(", "),
                 if nodes.len() == 1 { "holds" } else { "hold" }
             )
         });

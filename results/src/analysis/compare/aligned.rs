@@ -5,6 +5,7 @@ use super::Entry;
 use crate::analysis::measure::{lives, successes};
 use crate::analysis::statistics::quantile;
 use crate::records::recorded::Recorded;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,27 +71,22 @@ pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
 
 /// By kind of fault, of those that both sides had.
 pub(super) fn overlays(base: &[&Entry], new: &[&Entry]) -> Vec<Overlay> {
-    let (mut ours, mut theirs) = (by_kind(base), by_kind(new));
-    let kinds: BTreeSet<String> = ours.keys().map(|kind| (*kind).to_owned()).collect();
-    let both = kinds.into_iter().filter_map(|kind| {
-        let (base, new) = (ours.remove(kind.as_str())?, theirs.remove(kind.as_str())?);
+    let theirs = by_kind(new);
+    let both = by_kind(base).into_iter().filter_map(|(kind, base)| {
         Some(Overlay {
+            kind: kind.to_owned(),
             from_ms: -(BEFORE_MS as i64),
             bin_ms: BIN_MS,
             base: band(&base),
-            new: band(&new),
-            kind,
+            new: band(theirs.get(kind)?),
         })
     });
     both.collect()
 }
 
 fn by_kind<'a>(side: &[&'a Entry]) -> BTreeMap<&'a str, Vec<&'a Aligned>> {
-    let mut by_kind: BTreeMap<&str, Vec<&Aligned>> = BTreeMap::new();
-    for aligned in side.iter().flat_map(|entry| &entry.recoveries) {
-        by_kind.entry(&aligned.kind).or_default().push(aligned);
-    }
-    by_kind
+    let all = side.iter().flat_map(|entry| &entry.recoveries);
+    BTreeMap::from_iter(all.into_group_map_by(|one| one.kind.as_str()))
 }
 
 fn band(faults: &[&Aligned]) -> Band {

@@ -3,6 +3,7 @@
 
 use super::Entry;
 use super::circumstances::{self, BOOTS, Difference, MACHINE};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -72,16 +73,9 @@ pub(super) fn find(base: &[&Entry], new: &[&Entry]) -> Found {
 
 /// Whether all nodes of all runs were on one machine, as far as it is known.
 fn is_one_machine<'a>(runs: impl Iterator<Item = &'a &'a Entry>) -> bool {
-    let boots: Option<BTreeSet<&str>> = runs
-        .map(|entry| Some(entry.circumstances.get(BOOTS)?.as_str()))
-        .collect();
+    let mut boots = runs.map(|entry| entry.circumstances.get(BOOTS));
     // Of several machines the boots stand side by side.
-    boots.is_some_and(|boots| {
-        boots.len() == 1
-            && boots
-                .iter()
-                .all(|one| !one.is_empty() && !one.contains(' '))
-    })
+    matches!(boots.all_equal_value(), Ok(Some(one)) if !one.is_empty() && !one.contains(' '))
 }
 
 /// That of all runs of a side, if they have one.
@@ -89,8 +83,7 @@ fn environment<'a>(side: &[&'a Entry]) -> Option<&'a str> {
     let mut named = side
         .iter()
         .map(|entry| entry.circumstances.get(ENVIRONMENT));
-    let first = named.next()??;
-    named.all(|other| other == Some(first)).then_some(first)
+    Some(named.all_equal_value().ok()??)
 }
 
 impl Environments {

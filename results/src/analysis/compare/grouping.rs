@@ -6,6 +6,7 @@
 
 use super::Entry;
 use super::circumstances::MACHINE;
+use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Pair<'a> {
@@ -56,16 +57,9 @@ fn marks(entry: &Entry) -> BTreeMap<String, String> {
 /// The names of what differs among the runs of a side.
 fn varied(runs: &[Entry]) -> BTreeSet<String> {
     let all: Vec<BTreeMap<String, String>> = runs.iter().map(marks).collect();
-    let names: BTreeSet<&String> = all.iter().flat_map(BTreeMap::keys).collect();
-    let differs = |name: &&&String| {
-        all.iter()
-            .any(|marks| marks.get(**name) != all[0].get(**name))
-    };
-    names
-        .iter()
-        .filter(differs)
-        .map(|name| (*name).clone())
-        .collect()
+    let names = all.iter().flat_map(BTreeMap::keys).unique();
+    let differs = |name: &&String| !all.iter().map(|marks| marks.get(*name)).all_equal();
+    names.filter(differs).cloned().collect()
 }
 
 fn groups<'a>(runs: &'a [Entry], varied: &BTreeSet<String>) -> BTreeMap<String, Vec<&'a Entry>> {
@@ -76,7 +70,7 @@ fn groups<'a>(runs: &'a [Entry], varied: &BTreeSet<String>) -> BTreeMap<String, 
             let value = marks.get(name).map_or("default", String::as_str);
             format!("{name} {value}")
         });
-        let name = named.collect::<Vec<_>>().join(", ");
+        let name = named.join(", ");
         groups.entry(name).or_default().push(run);
     }
     groups

@@ -15,6 +15,7 @@ use super::{latency::connection_name, ms};
 use crate::analysis::statistics::nearest_rank;
 use crate::records::recorded::{Method, Recorded};
 use checker::history::observed::Probe;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -142,10 +143,7 @@ pub(super) fn availability(recorded: &Recorded) -> Availability {
     };
     let all: Vec<&Probe> = recorded.probes.iter().collect();
     let group = |name: fn(&Probe) -> String, method: &Method| {
-        let mut groups: BTreeMap<String, Vec<&Probe>> = BTreeMap::new();
-        for probe in &all {
-            groups.entry(name(probe)).or_default().push(probe);
-        }
+        let groups = recorded.probes.iter().into_group_map_by(|one| name(one));
         groups
             .into_iter()
             .map(|(name, probes)| (name, lane(&probes, recorded, method)))

@@ -4,6 +4,7 @@
 use super::growth::growth;
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -40,10 +41,8 @@ pub(super) fn checkpoints(recorded: &Recorded) -> Checkpoints {
 
 /// Those of a part of the run that begins at this time.
 pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
-    let mut nodes: BTreeMap<&str, Vec<&Sample>> = BTreeMap::new();
-    for sample in recorded.samples.iter().filter(|sample| sample.up) {
-        nodes.entry(&sample.node).or_default().push(sample);
-    }
+    let up = recorded.samples.iter().filter(|sample| sample.up);
+    let nodes = up.into_group_map_by(|sample| &sample.node);
     let by_node: BTreeMap<String, CheckpointFigures> = nodes
         .into_iter()
         .map(|(node, samples)| {

@@ -3,6 +3,7 @@
 use super::faults::FaultSummary;
 use super::quantiles::Distribution;
 use crate::amounts::duration;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -44,10 +45,9 @@ impl FaultSummary {
 }
 
 pub(super) fn by_kind(faults: &[FaultSummary]) -> BTreeMap<String, Onset> {
-    let mut kinds: BTreeMap<&str, Vec<Option<f64>>> = BTreeMap::new();
-    for fault in faults.iter().filter(|fault| fault.effective) {
-        kinds.entry(&fault.kind).or_default().push(fault.onset_ms());
-    }
+    let effective = faults.iter().filter(|fault| fault.effective);
+    let kinds = effective.map(|one| (&one.kind, one.onset_ms()));
+    let kinds = kinds.into_group_map();
     let onset = |took: Vec<Option<f64>>| Onset {
         unknown: took.iter().filter(|took| took.is_none()).count() as u64,
         took: Distribution::of(took.into_iter().flatten()),

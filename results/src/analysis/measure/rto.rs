@@ -11,6 +11,7 @@ use super::steady::{Load, Rate, Steady};
 use super::{availability, ms, ms_between};
 use crate::records::recorded::Recorded;
 use checker::history::observed::{Connection, Probe};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -250,10 +251,7 @@ pub(super) fn report(observed: &Observed<'_>) -> RtoReport {
         .iter()
         .filter_map(|fault| Some((fault, fault.rto.as_ref()?)))
         .collect();
-    let mut by_kind: BTreeMap<&str, Vec<(&FaultSummary, &Rto)>> = BTreeMap::new();
-    for one in &all {
-        by_kind.entry(&one.0.kind).or_default().push(*one);
-    }
+    let by_kind = all.iter().copied().into_group_map_by(|one| &one.0.kind);
     let due = || all.iter().filter(|(_, rto)| rto.due);
     RtoReport {
         due: due().count() as u64,

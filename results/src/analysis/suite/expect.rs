@@ -10,6 +10,7 @@ use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric, Unit};
 use crate::analysis::statistics::censored::Reading;
 pub use crate::records::suite::Gate;
+use itertools::Itertools;
 use serde::Serialize;
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::collections::BTreeMap;
@@ -41,11 +42,7 @@ pub(super) fn no_regression_since(expected: &str) -> Option<String> {
 impl Expected {
     fn parse(text: &str, unit: Unit) -> Result<Self, String> {
         let (mut parts, mut fixed) = (Vec::new(), None);
-        let plain = |part: &str| {
-            Vec::from_iter(part.split_whitespace())
-                .join(" ")
-                .to_lowercase()
-        };
+        let plain = |part: &str| part.split_whitespace().join(" ").to_lowercase();
         let (relative, others): (Vec<&str>, Vec<&str>) = text
             .split(',')
             .partition(|part| plain(part).starts_with("no"));
@@ -238,10 +235,7 @@ fn unknown(name: &str) -> String {
     let known = || metrics::ALL.iter().map(|metric| metric.name);
     match similar::to(name, known()) {
         Some(near) => format!("{name}: no such metric; did you mean {near}?"),
-        None => {
-            let all: Vec<&str> = known().collect();
-            format!("{name}: no such metric; there are {}", all.join(", "))
-        }
+        None => format!("{name}: no such metric; there are {}", known().join(", ")),
     }
 }
 

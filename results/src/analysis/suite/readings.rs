@@ -6,6 +6,7 @@ use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric};
 use crate::analysis::statistics::censored::Reading;
 use crate::records::suite::{Gate, Resolution, Run};
+use itertools::Itertools;
 use std::collections::BTreeMap;
 
 impl Run {
@@ -32,7 +33,7 @@ impl Run {
                 format!("{} is {found}, expected {}", gate.metric, gate.expected)
             }
         };
-        self.missed().map(said).collect::<Vec<_>>().join("; ")
+        self.missed().map(said).join("; ")
     }
 
     /// A measure by its name, as far as it is known.

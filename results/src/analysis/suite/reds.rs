@@ -2,6 +2,7 @@
 
 use super::summary::{Outcome, Summary, Violation, outcome_of};
 use crate::records::suite::{Blame, Ended, Run};
+use itertools::Itertools;
 use std::cmp::Reverse;
 use std::fmt;
 
@@ -78,7 +79,7 @@ impl Run {
             Ended::Unknown => [misses.as_str(), &self.reason, &self.trouble],
             Ended::Invalid | Ended::Broken => [self.reason.as_str(), &misses, &self.trouble],
         };
-        Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("; ")
+        parts.into_iter().filter(|part| !part.is_empty()).join("; ")
     }
 }
 
@@ -188,7 +189,7 @@ impl Red<'_> {
             .into_iter()
             .chain(seed)
             .chain(self.details());
-        Vec::from_iter(lines.chain(commands)).join("\n")
+        lines.chain(commands).join("\n")
     }
 }
 

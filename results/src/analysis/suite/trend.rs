@@ -10,6 +10,7 @@ use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::change::{ChangePoint, change_points, levels};
 use crate::analysis::statistics::median;
 use crate::records::suite::{Because, Resolution, Run};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -100,13 +101,10 @@ pub fn trends(summary: &Summary, history: &[Run]) -> Vec<Trend> {
 }
 
 fn of_test(test: &Tested, history: &[Run]) -> Vec<Trend> {
-    let mut nights: BTreeMap<&str, Vec<&Run>> = BTreeMap::new();
     let planned = history
         .iter()
         .filter(|run| run.test == test.name && run.because == Because::Planned);
-    for run in planned {
-        nights.entry(&run.night).or_default().push(run);
-    }
+    let nights = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
     let skipped = nights.len().saturating_sub(NIGHTS_MOST);
     crate::analysis::metrics::ALL
         .iter()

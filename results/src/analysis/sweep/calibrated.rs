@@ -11,6 +11,7 @@ use crate::records::folder::Result;
 use crate::records::sweep::{
     Calibrated, Calibration, Measured, Recovered, Scenario, Store, Sweep, Waited,
 };
+use itertools::Itertools;
 use std::path::Path;
 
 /// Fewer do not tell a rate.
@@ -159,14 +160,8 @@ fn phase(one: &Recovered, name: &str) -> Option<f64> {
 /// Entries in a second, of entries with milliseconds. The spread is that of the single restarts around the slope.
 fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
     let points: Vec<(f64, f64)> = points.map(|(entries, ms)| (entries as f64, ms)).collect();
-    let most = points
-        .iter()
-        .map(|(entries, _)| *entries)
-        .fold(0.0, f64::max);
-    let least = points
-        .iter()
-        .map(|(entries, _)| *entries)
-        .fold(f64::INFINITY, f64::min);
+    let entries = points.iter().map(|(entries, _)| *entries);
+    let (least, most) = entries.minmax().into_option()?;
     if most < LEAST_REPLAYED as f64 || most < least * LEAST_RATIO as f64 {
         return None;
     }

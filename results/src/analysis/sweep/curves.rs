@@ -6,6 +6,7 @@ use crate::analysis::statistics::line::r_squared;
 use crate::analysis::statistics::mean;
 use crate::records::sweep::Measure;
 use crate::records::sweep::{Calibration, Cell, Interval, Scenario, Sweep, Waited};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -121,10 +122,8 @@ fn chart(
         .collect();
     // What all have in common tells no curve from another.
     let common = sweep.varied.iter().map(String::as_str).filter(|name| {
-        let value = |(cell, _): &(&Cell, Interval)| cell.settings.get(*name).cloned();
-        cells
-            .windows(2)
-            .all(|pair| value(&pair[0]) == value(&pair[1]))
+        let mut values = cells.iter().map(|(cell, _)| cell.settings.get(*name));
+        values.all_equal()
     });
     let unnamed: Vec<&str> = makes_interval.iter().copied().chain(common).collect();
     for (cell, interval) in cells {
@@ -163,10 +162,8 @@ pub fn interval_settings(sweep: &Sweep) -> Vec<&str> {
                 .all(|other| other == name || a.settings.get(other) == b.settings.get(other))
     };
     let makes = |name: &&str| {
-        sweep.cells.iter().any(|a| {
-            let others = sweep.cells.iter().filter(|b| a.interval != b.interval);
-            others.into_iter().any(|b| differ_only_in(a, b, name))
-        })
+        let mut pairs = sweep.cells.iter().cartesian_product(&sweep.cells);
+        pairs.any(|(a, b)| a.interval != b.interval && differ_only_in(a, b, name))
     };
     sweep
         .varied
@@ -182,7 +179,7 @@ pub fn others(sweep: &Sweep, cell: &Cell, but: &[&str]) -> String {
         let value = cell.settings.get(name)?;
         (!but.contains(&name.as_str())).then(|| format!("{name}={value}"))
     });
-    settings.collect::<Vec<_>>().join(" ")
+    settings.join(" ")
 }
 
 /// Orders intervals; of one kind as a rule.
@@ -213,12 +210,8 @@ fn place(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) -> Cu
         .iter()
         .map(|point| point.predicted.map(|one| one.total_ms()))
         .collect();
-    let mut phases: BTreeMap<String, Vec<f64>> = BTreeMap::new();
-    for recovered in &recoveries {
-        for (name, ms) in &recovered.phases_ms {
-            phases.entry(name.clone()).or_default().push(*ms);
-        }
-    }
+    let phases = recoveries.iter().flat_map(|one| one.phases_ms.clone());
+    let phases = phases.into_group_map();
     CurveCell {
         cell: cell.number,
         interval,

@@ -48,16 +48,15 @@ pub fn analyse(sweep: &Sweep, target: Target) -> Findings {
     let losses = losses(sweep);
     let recommendation = recommend(sweep, &costs, &losses, target);
     let overheads = overheads(&costs, &sweep.calibration);
-    let mut violations: Vec<(u32, String)> = sweep
+    let violations: Vec<(u32, String)> = sweep
         .repeats
         .iter()
         .filter(|repeat| repeat.valid == checker::Validity::Invalid)
         .filter(|repeat| !allowed(sweep, repeat))
+        // One run may have served several cells.
+        .unique_by(|repeat| &repeat.run)
         .map(|repeat| (repeat.cell, repeat.run.clone()))
         .collect();
-    // One run may have served several cells.
-    let mut named = BTreeSet::new();
-    violations.retain(|(_, run)| named.insert(run.clone()));
     Findings {
         remarks: remarks(sweep, &charts, &costs),
         charts,

@@ -6,6 +6,7 @@ use crate::records::campaign::{Campaign, Header};
 use crate::records::folder::{Result, create_new, io_error, read_document};
 use crate::records::hold::Hold;
 use crate::records::lines::{Lines, read_lines};
+use itertools::Itertools;
 use serde::Deserialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -121,14 +122,8 @@ pub fn peek(place: &Path) -> Result<(Vec<Failing>, Vec<Run>)> {
 
 /// The newest line of each seed of each test.
 fn newest_first(lines: Vec<Failing>) -> Vec<Failing> {
-    let mut newest: Vec<Failing> = Vec::new();
-    for line in lines.into_iter().rev() {
-        let known = |other: &Failing| (&other.test, other.seed) == (&line.test, line.seed);
-        if !newest.iter().any(known) {
-            newest.push(line);
-        }
-    }
-    newest
+    let seed = |line: &Failing| (line.test.clone(), line.seed);
+    lines.into_iter().rev().unique_by(seed).collect()
 }
 
 /// The runs of all nights of a suite.

@@ -59,8 +59,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
     };
     let values = |row: &Row, summary: &Option<Summary>| {
         let values = summary.iter().flat_map(Summary::readings);
-        let shown: Vec<String> = values.map(|each| reading(each, row.unit())).collect();
-        shown.join(", ")
+        values.map(|each| reading(each, row.unit())).join(", ")
     };
     let name = |row: &&Row| code(&row.metric).hint(row.metric().map(|metric| metric.help));
     let table = Rows::of(rows)
@@ -150,7 +149,7 @@ fn about(group: &Group) -> Vec<String> {
             lines.push(format!(
                 "{}: {}",
                 difference.name,
-                Vec::from_iter(own.cloned()).join(" and ")
+                own.cloned().join(" and ")
             ));
             continue;
         }

@@ -11,6 +11,7 @@ use crate::report::explanation;
 use crate::report::plots::Plots;
 use checker::explain::Explanation;
 use checker::{Validity, Verdict};
+use itertools::Itertools;
 use serde_json::{Map, Value};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,15 +71,14 @@ fn servers(explanation: &Explanation, run: &Run) -> Option<String> {
         asked.entry(node).or_default().insert(operation.process);
     }
     let told = asked.iter().map(|(node, processes)| {
-        let processes: Vec<String> = processes.iter().map(u64::to_string).collect();
         let word = if processes.len() == 1 {
             "process"
         } else {
             "processes"
         };
-        format!("{node} by {word} {}", processes.join(", "))
+        format!("{node} by {word} {}", processes.iter().join(", "))
     });
-    Some(told.collect::<Vec<_>>().join("; ")).filter(|told| !told.is_empty())
+    Some(told.join("; ")).filter(|told| !told.is_empty())
 }
 
 /// Figures side by side; evidence with a shape of its own below.
@@ -146,7 +146,7 @@ fn text(value: &Value) -> String {
         Value::Bool(true) => "yes".into(),
         Value::Bool(false) => "no".into(),
         Value::Null => "none".into(),
-        Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(", "),
+        Value::Array(items) => items.iter().map(text).join(", "),
         Value::Number(number) => match number.as_u64() {
             Some(n) if n >= 10_000 => count(n),
             _ => number.to_string(),
@@ -256,19 +256,14 @@ fn proof(fault: &FaultSummary) -> Vec<Block> {
 fn restarts(rto: &Rto) -> Rows<(&String, &Recovery)> {
     let told = rto.recovery.values();
     let counts: BTreeSet<&String> = told.clone().flat_map(|one| one.counts.keys()).collect();
-    let mut phases: Vec<&str> = Vec::new();
-    for (phase, _) in told.flat_map(Recovery::phases) {
-        if !phases.contains(&phase) {
-            phases.push(phase);
-        }
-    }
+    let phases = told.flat_map(Recovery::phases).map(|(phase, _)| phase);
     let mut rows = Rows::of(&rto.recovery).text("restarted", |(node, _)| *node);
     for name in counts {
         rows = rows.number(name.replace('_', " "), |(_, one)| {
             one.counts.get(name).copied().map(count)
         });
     }
-    for name in phases {
+    for name in phases.unique() {
         let whole = Recovery::part_of(name).map_or(String::new(), |whole| format!("{whole}: "));
         rows = rows.number(format!("{whole}{name}"), |(_, one)| {
             optional(one.phases_ms.get(name).copied())

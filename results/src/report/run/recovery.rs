@@ -7,6 +7,7 @@ use crate::analysis::statistics::censored::Reading;
 use crate::records::recorded::LedgerFigures;
 use crate::report::document::{Block, Rows, Section, Table, Text, explained, heading, link};
 use crate::report::plots::Plots;
+use itertools::Itertools;
 
 pub(super) fn section(results: &Results, plots: &Plots) -> Section {
     let section = Section::new("recovery", "Recovery").more_all(ledgers(results));
@@ -88,7 +89,7 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
 
 /// ` (with 2, 3)`; nothing of a fault that was alone.
 pub(super) fn together(fault: &FaultSummary) -> String {
-    match Vec::from_iter(fault.together.iter().map(u32::to_string)).join(", ") {
+    match fault.together.iter().map(u32::to_string).join(", ") {
         none if none.is_empty() => none,
         others => format!(" (with {others})"),
     }
@@ -161,7 +162,7 @@ pub fn fault_by_fault(results: &Results) -> Table {
                 Some(part) if way.by == By::Delta => format!("delta {}", ratio(Some(part))),
                 _ => way.by.name().to_owned(),
             });
-            ways.collect::<Vec<_>>().join(", ")
+            ways.join(", ")
         })
         .faint(|fault| !due(fault))
         .into()

@@ -8,6 +8,7 @@ use crate::report::junit::{Case, Document, Problem, Severity};
 use crate::suite::reds::Red;
 use crate::suite::summary::{Tested, outcome_of};
 use crate::suite::{Because, Outcome, Summary};
+use itertools::Itertools;
 
 pub fn render(summary: &Summary) -> String {
     let reds = summary.reds();
@@ -54,7 +55,7 @@ fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
             Outcome::Broken => (Severity::Error, "broken"),
             Outcome::Unknown | Outcome::Valid => (Severity::Error, "unknown"),
         };
-        let text = Vec::from_iter(reds.iter().map(|red| red.lines())).join("\n\n");
+        let text = reds.iter().map(|red| red.lines()).join("\n\n");
         Problem {
             severity,
             kind,

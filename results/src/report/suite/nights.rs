@@ -8,6 +8,7 @@ use crate::report::document::{
 };
 use crate::suite::reds::Red;
 use crate::suite::{Outcome, Summary};
+use itertools::Itertools;
 use std::collections::BTreeSet;
 
 /// So many of the latest nights are looked at.
@@ -27,9 +28,7 @@ struct Night<'a> {
 
 impl<'a> Night<'a> {
     fn of(summary: &'a Summary) -> Self {
-        let mut seen = BTreeSet::new();
-        let mut reds = summary.reds();
-        reds.retain(|red| seen.insert(red.test));
+        let reds = Vec::from_iter(summary.reds().into_iter().unique_by(|red| red.test));
         Self { summary, reds }
     }
 
@@ -135,18 +134,14 @@ fn failing(nights: &[Night], links: Links) -> Section {
         Some(((red.outcome != Outcome::Invalid, streak), card))
     });
     // Violations first, then what is new.
-    let mut cards: Vec<_> = cards.collect();
-    cards.sort_by_key(|(order, _)| *order);
-    Section::new("failing", "Failing").say_all(cards.into_iter().map(|(_, card)| card))
+    let cards = cards.sorted_by_key(|(order, _)| *order);
+    Section::new("failing", "Failing").say_all(cards.map(|(_, card)| card))
 }
 
 fn grid(nights: &[Night], links: Links) -> Section {
     let nights = &nights[..nights.len().min(COLUMNS)];
-    let mut seen = BTreeSet::new();
     let tests = nights.iter().flat_map(|night| &night.summary.tests);
-    let tests = tests
-        .map(|test| test.name.as_str())
-        .filter(|name| seen.insert(*name));
+    let tests = tests.map(|test| test.name.as_str()).unique();
     let is_daily = nights
         .windows(2)
         .all(|pair| pair[0].began().get(..10) != pair[1].began().get(..10));

@@ -14,7 +14,7 @@ pub fn plan(plan: &Plan) -> String {
             .expect
             .iter()
             .map(|(name, text)| format!("{name} {text}"));
-        expected.collect::<Vec<_>>().join("; ")
+        expected.join("; ")
     };
     let table: Table = Rows::of(&plan.tests)
         .text("test", |test| &test.name)
@@ -51,10 +51,7 @@ fn few(seeds: &[u64]) -> String {
             format!("{first} to {last}")
         }
         [a, b, c, more @ ..] if more.len() > 1 => format!("{a}, {b}, {c} and {} more", more.len()),
-        seeds => {
-            let shown: Vec<String> = seeds.iter().map(u64::to_string).collect();
-            shown.join(", ")
-        }
+        seeds => seeds.iter().join(", "),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::sweep::{
     Durability, ENOUGH, Findings, Fit, Judged, Loss, Measured, Quantile, Recommendation, Scenario,
     Spread, Summary, Target, Verdict,
 };
+use itertools::Itertools;
 use std::collections::BTreeMap;
 
 /// The answer in a few sentences.
@@ -98,8 +99,7 @@ pub fn target(target: Target) -> String {
         0.0 => "RPO 0".to_owned(),
         seconds => format!("RPO {}", amounts::duration(seconds * 1e3)),
     });
-    let parts: Vec<String> = rto.into_iter().chain(rpo).collect();
-    parts.join(" and ")
+    rto.into_iter().chain(rpo).join(" and ")
 }
 
 pub fn quantile(quantile: Option<Quantile>) -> String {
@@ -284,7 +284,7 @@ pub fn overheads(findings: &Findings) -> String {
         };
         format!("{bound}{}{settings}", amounts::duration(one.ms))
     });
-    words.collect::<Vec<_>>().join(", ")
+    words.join(", ")
 }
 
 /// An interval that a bound of the overhead only bounds.

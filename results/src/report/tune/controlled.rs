@@ -11,6 +11,7 @@ use crate::tune::{
     Tuning,
 };
 use checker::Validity;
+use itertools::Itertools;
 use text::shell;
 
 pub(super) struct Said<'a> {
@@ -35,7 +36,7 @@ pub(super) fn targets(tuning: &Tuning) -> String {
             .disk_bytes
             .map(|bytes| format!("disk {}", size(bytes))),
     ];
-    Vec::from_iter(all.into_iter().flatten()).join(" and ")
+    all.into_iter().flatten().join(" and ")
 }
 
 impl<'a> Said<'a> {

@@ -6,6 +6,7 @@ use crate::amounts::{duration, size};
 use crate::report::draw::{Line, Picture};
 use crate::report::plots::rate;
 use crate::sweep::{Costs, Spread};
+use itertools::Itertools;
 
 /// One number against the interval.
 struct Panel {
@@ -69,12 +70,7 @@ fn draw(panel: &Panel, costs: &[Costs]) -> Option<Picture> {
     if shown.is_empty() {
         return None;
     }
-    let mut curves: Vec<&str> = Vec::new();
-    for (name, ..) in &shown {
-        if !curves.contains(name) {
-            curves.push(name);
-        }
-    }
+    let curves = shown.iter().map(|(name, ..)| *name).unique().collect_vec();
     let scale = Scale::of(shown.iter().map(|(_, interval, _)| *interval));
     let tops = shown
         .iter()

@@ -8,6 +8,7 @@ use crate::analysis::measure::Recovery;
 use crate::records::reading::Reading;
 use crate::report::draw::{Axis, Canvas, Color, Font, Line, Picture, Side};
 use crate::sweep::{Chart, Curve, CurveCell};
+use itertools::Itertools;
 
 /// Points, means and predictions of one scenario.
 pub fn durations(chart: &Chart, marks: &[Mark]) -> Picture {
@@ -81,12 +82,7 @@ pub fn phases(chart: &Chart) -> Option<Picture> {
         Color::Pink,
     ];
     let places = || chart.curves.iter().flat_map(|curve| &curve.places);
-    let mut order: Vec<String> = Vec::new();
-    for (name, _) in places().flat_map(own) {
-        if !order.contains(&name) {
-            order.push(name);
-        }
-    }
+    let order = Vec::from_iter(places().flat_map(own).map(|(name, _)| name).unique());
     if order.is_empty() {
         return None;
     }
@@ -150,7 +146,6 @@ fn own(place: &CurveCell) -> Vec<(String, f64)> {
 fn curve_names(chart: &Chart) -> String {
     let curves = chart.curves.iter().enumerate();
     let named = curves.map(|(at, curve)| format!("{}: {}", letter(at), curve.name));
-    let named: Vec<String> = named.collect();
     format!("; in the order of the curves ({})", named.join("; "))
 }
 
