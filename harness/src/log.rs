@@ -3,11 +3,10 @@
 //! One subscriber for the process, whose lines go to the file of the run that is under way; between runs they go
 //! nowhere.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::OnceLock;
 
 static FILE: Mutex<Option<File>> = Mutex::new(None);
 

@@ -7,7 +7,6 @@ use crate::exit::{Failure, Result};
 use crate::spec::{Setting, Spec};
 use itertools::Itertools;
 use serde::de::{Error as _, MapAccess, Visitor};
-use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_yaml::{Mapping, Value};
 use std::collections::BTreeMap;

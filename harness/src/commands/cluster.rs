@@ -9,6 +9,7 @@ use crate::flags::Output;
 use crate::run::{prepare, session};
 use crate::spec::Spec;
 use clap::{Args, Subcommand};
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -216,22 +217,15 @@ fn keep(up: &ClusterUp) -> Result<u8> {
     })
 }
 
-fn none(dir: &Path) -> Failure {
-    Failure::usage(format!(
-        "{}: no cluster runs here; start one with `shakedown cluster up`",
-        dir.display()
-    ))
+fn running(dir: &Path) -> Result<Kept> {
+    let none = "no cluster runs here; start one with `shakedown cluster up`";
+    read(dir)?.ok_or(none).usage_at(dir)
 }
 
 fn status(place: &ClusterRef) -> Result<u8> {
-    let kept = read(&place.dir)?.ok_or_else(|| none(&place.dir))?;
-    let lines = session::runtime()?.block_on(async {
-        let mut lines = Vec::new();
-        for node in &kept.nodes {
-            lines.push((node, ask(&node.client).await));
-        }
-        lines
-    });
+    let kept = running(&place.dir)?;
+    let asked = join_all(kept.nodes.iter().map(|node| ask(&node.client)));
+    let lines = Vec::from_iter(kept.nodes.iter().zip(session::runtime()?.block_on(asked)));
     let list = lines.iter().map(|(KeptNode { name, client }, answer)| {
         let (field, told) = match answer {
             Ok(status) => ("status", status.clone()),
@@ -276,7 +270,7 @@ async fn ask(client: &str) -> reqwest::Result<serde_json::Value> {
 
 fn stop(down: &ClusterDown) -> Result<u8> {
     let dir = &down.place.dir;
-    let kept = read(dir)?.ok_or_else(|| none(dir))?;
+    let kept = running(dir)?;
     // Its servers die with it.
     process::end_foreign(&kept.keeper, GONE)?;
     if down.wipe {

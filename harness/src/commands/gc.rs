@@ -3,9 +3,8 @@
 use crate::campaigns::suite;
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, RunsFolder};
-use crate::gc::removal;
 use crate::gc::survey::Claim;
-use crate::gc::{Decision, Rules, StoredRun, decide, survey};
+use crate::gc::{Decision, Rules, StoredRun, decide, removal, survey};
 use crate::spec::Size;
 use clap::{Args, ValueEnum};
 use results::amounts::size;

@@ -3,7 +3,7 @@
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{in_words, invalid_checks};
 use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, Why, kept};
-use crate::exit::{Failure, INVALID, Result, UNKNOWN};
+use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
 use crate::flags::{Output, RunsFolder};
 use crate::run::session;
 use crate::spec::{Span, Spec};
@@ -54,11 +54,8 @@ pub fn run(args: &Shrink) -> Result<u8> {
     let results = folder.read_results().map_err(Failure::usage)?;
     let checks = invalid_checks(&results);
     if checks.is_empty() {
-        return Err(Failure::usage(format!(
-            "{}: no check proved a violation, so there is nothing to shrink ({})",
-            folder.path().display(),
-            results.reason
-        )));
+        let why = "no check proved a violation, so there is nothing to shrink";
+        return Err(format!("{why} ({})", results.reason)).usage_at(folder.path());
     }
     let checked = kept::base(&folder, args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {

@@ -3,11 +3,9 @@
 
 use super::survey::StoredRun;
 use crate::exit::{At as _, Result};
-use crate::run_store::{Contents, folders, folders_in};
 use results::hold::Hold;
 use std::fs;
 use std::io;
-use std::path::Path;
 
 /// `false`: it has begun to be worked on since it was surveyed, and stays.
 pub fn remove(run: &StoredRun) -> Result<bool> {

@@ -3,7 +3,6 @@
 
 use super::prefill::{VALUE, filler};
 use super::prepare::Prepared;
-use crate::exit::Result;
 use crate::spec::{Background, Size};
 use checker::{Key, Op, Outcome, Value};
 use rand::RngExt;
@@ -11,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::keys::FILLING;

@@ -9,7 +9,7 @@ use crate::spec::{Setting, Size, Span, Spec};
 use itertools::Itertools;
 use nemesis::{Kind, Surroundings};
 use results::Program;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,8 +6,7 @@
 use super::prepare::Prepared;
 use crate::exit::Result;
 use crate::progress::Progress;
-use crate::spec::Span;
-use crate::spec::Spec;
+use crate::spec::{Span, Spec};
 use checker::{Key, Op, Outcome, Value};
 use futures::future::try_join_all;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,27 +1,18 @@
 //! From a checked spec to a run that can begin: its environment is made, with all that its faults need.
 
 use super::program::Binary;
-use super::{machine, machines, prefill, program, server_checks, upgrade, workload};
+use super::{machines, prefill, workload};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
-use crate::spec::stored::{BOOTS, SOURCES, Stored};
-use crate::spec::{Setting, Size, Span, Spec};
+use crate::spec::Spec;
 use crate::watch::requests::Requests;
 use futures::future::try_join_all;
-use nemesis::schedule::Schedule;
-use nemesis::{Clock, Context, ProcessJournal};
-use nemesis::{Kind, Plan, Surroundings};
-use results::{Folder, Marks, Method, Program, Run};
-use std::collections::{BTreeMap, BTreeSet};
+use nemesis::{Clock, Context, Kind, Plan, ProcessJournal};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
-use systems::Client;
-use systems::System;
-use systems::described::{Described, Description};
-use testbed::disk::NO_DISKS;
-use testbed::doctor::{Choice, Wanted};
+use systems::{Client, System};
+use testbed::doctor::Choice;
 use testbed::{Environment, NodeId, environments};
 use workloads::Workload;
 

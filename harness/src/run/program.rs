@@ -1,12 +1,11 @@
 //! What the servers run: a figure, or a verdict, without its program says nothing.
 
-use crate::exit::{Failure, Result};
+use crate::exit::{At as _, Failure, Result};
 use crate::spec::Spec;
 use results::Program;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use systems::System;
 use testbed::content;
@@ -28,8 +27,7 @@ pub fn carried() -> Program {
 
 /// The program at this path. A file that has not changed is read once.
 pub fn identify(path: &Path) -> Result<Program> {
-    let content = content::of(path)
-        .map_err(|error| Failure::harness(format!("{}: {error}", path.display())))?;
+    let content = content::of(path).harness_at(path)?;
     Ok(Program {
         path: path.display().to_string(),
         bytes: content.bytes,

@@ -13,6 +13,7 @@ use checker::fault_windows::FaultWindow;
 use checker::history::faults::{FaultRecord, HOST_LOST};
 use checker::log_patterns::LogPatterns;
 use checker::{History, Validity, Verdict};
+use itertools::Itertools;
 use results::observe::Probe;
 use results::{Folder, Run};
 use std::collections::BTreeMap;
@@ -199,17 +200,13 @@ fn files(place: &Path) -> io::Result<Vec<PathBuf>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    let mut files = Vec::new();
-    for entry in entries {
-        let path = entry?.path();
-        let is_log = path
-            .extension()
-            .is_some_and(|extension| LOGS.iter().any(|log| extension == *log));
-        // Commands of a description write there, and may fail while a server is down.
-        if is_log && path.is_file() && !path.ends_with("prepare.log") {
-            files.push(path);
-        }
-    }
+    let mut files: Vec<PathBuf> = entries.map_ok(|entry| entry.path()).try_collect()?;
+    let is_log = |path: &Path| {
+        LOGS.iter()
+            .any(|log| path.extension() == Some(log.as_ref()))
+    };
+    // Commands of a description write there, and may fail while a server is down.
+    files.retain(|path| is_log(path) && path.is_file() && !path.ends_with("prepare.log"));
     files.sort();
     Ok(files)
 }

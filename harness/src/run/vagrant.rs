@@ -7,7 +7,7 @@ use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testbed::remote::inventory::{self, Home, Login};
 
 /// Where the Vagrantfile is, and the network that it makes, unless told otherwise.

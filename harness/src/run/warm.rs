@@ -8,7 +8,6 @@ use checker::{Key, Mop, Op, Outcome, Value};
 use futures::future::join_all;
 use std::time::Duration;
 use systems::Client;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::keys::WARM_UP;
 

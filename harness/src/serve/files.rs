@@ -2,9 +2,8 @@
 
 use super::store::Name;
 use axum::body::{Body, Bytes};
-use axum::http::header::{self, HeaderValue};
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::http::header::{self};
+use axum::response::{IntoResponse, Response};
 use futures::stream;
 use results::web::POLICY_OF_REPORTS;
 use std::fs::File;

@@ -2,18 +2,16 @@
 
 use super::nights::Nights;
 use super::rows::{self, Rows};
-use super::store::{Id, Listing, Name, Store, changed};
+use super::store::{Id, Listing, Name, Store};
 use super::tail::Tails;
 use super::{files, guard, writer};
 use crate::campaigns::compare::subject;
 use crate::run_store::Contents;
 use axum::Router;
-use axum::extract::FromRequestParts;
-use axum::extract::{Path, Query, State};
+use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
-use axum::routing::MethodRouter;
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use results::suite::nights::NIGHTS;
 use results::web::collections::{self, Collection, Kind};
 use results::web::live::Circumstances;
@@ -22,7 +20,6 @@ use results::web::{self, comparison, list, live, run, trend};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// Runs of one comparison.
 const COMPARED_MAX: usize = 200;

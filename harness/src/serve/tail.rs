@@ -58,13 +58,8 @@ impl Tails {
 impl Tail {
     /// Reads on.
     pub fn look(&mut self, store: &Store, id: &Id) -> io::Result<()> {
-        let Self {
-            follow,
-            history,
-            faults,
-            history_bytes,
-        } = self;
-        *history_bytes = history.read(store, id, "history.jsonl", |line| follow.event(line))?;
+        let (follow, history, faults) = (&mut self.follow, &mut self.history, &mut self.faults);
+        self.history_bytes = history.read(store, id, "history.jsonl", |line| follow.event(line))?;
         faults.read(store, id, "faults.jsonl", |line| follow.fault(line))?;
         Ok(())
     }

@@ -3,7 +3,7 @@
 //! A run says in `processes.jsonl` which process writes it: its id in its own namespace, when it started, and in
 //! which boot of the machine. A run that does not say so is taken to go on while its files grow.
 
-use super::store::{Id, Store, changed};
+use super::store::{Id, Store};
 use serde::Deserialize;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};

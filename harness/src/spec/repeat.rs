@@ -6,8 +6,7 @@ use nemesis::Plan;
 use results::Program;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use systems::System;
-use systems::registry;
+use systems::{System, registry};
 
 /// See the module.
 pub struct Repeat {

@@ -105,13 +105,8 @@ impl Seen {
         let served =
             probe.ok && Duration::from_nanos(took) <= self.late.unwrap_or(systems::USUALLY_LATE);
         self.probes.push_back((probe.done, took, served));
-        while self
-            .probes
-            .front()
-            .is_some_and(|(done, ..)| done + KEPT < probe.done)
-        {
-            self.probes.pop_front();
-        }
+        let is_old = |(done, ..): &mut (u64, u64, bool)| *done + KEPT < probe.done;
+        while self.probes.pop_front_if(is_old).is_some() {}
     }
 
     fn sample(&mut self, sample: &Sample) {
@@ -119,13 +114,8 @@ impl Seen {
         if let Some(commit) = sample.commit {
             self.commits.push_back((sample.time, commit.max(most)));
         }
-        while self
-            .commits
-            .front()
-            .is_some_and(|(time, _)| time + KEPT < sample.time)
-        {
-            self.commits.pop_front();
-        }
+        let is_old = |(time, _): &mut (u64, u64)| *time + KEPT < sample.time;
+        while self.commits.pop_front_if(is_old).is_some() {}
         self.newest.insert(sample.node.clone(), sample.clone());
     }
 }

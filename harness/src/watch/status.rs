@@ -6,7 +6,7 @@ use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
-use testbed::{Node, Process};
+use testbed::Node;
 use tokio::sync::{mpsc, watch};
 
 /// A server that takes longer than this is recorded as not up.
@@ -36,12 +36,16 @@ pub async fn run(
                 };
                 let servers = system.servers();
                 let process = servers.and_then(|servers| servers.processes().get(node.id()));
+                let resident_bytes = match process {
+                    Some(process) => node.resident(&process).await.unwrap_or_default(),
+                    None => 0,
+                };
                 let sample = Sample {
                     time,
                     node: node.id().to_string(),
                     up: status.is_some(),
                     status: status.unwrap_or_default(),
-                    resident_bytes: resident(node.as_ref(), process).await,
+                    resident_bytes,
                 };
                 if observations
                     .send(Observation::Sample(Box::new(sample)))
@@ -53,14 +57,6 @@ pub async fn run(
         });
     }
     while tasks.join_next().await.is_some() {}
-}
-
-/// Of a server's process; 0 where there is none, or it can't be asked.
-async fn resident(node: &dyn Node, process: Option<Process>) -> u64 {
-    match process {
-        Some(process) => node.resident(&process).await.unwrap_or_default(),
-        None => 0,
-    }
 }
 
 #[deprecated(note = "it is called recent::Recent")]

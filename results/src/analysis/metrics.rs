@@ -5,9 +5,7 @@
 //! bound and no number: see [`Metric::reading`].
 
 use crate::amounts::{count, duration};
-use crate::analysis::measure::CheckpointFigures;
-use crate::analysis::measure::Results;
-use crate::analysis::measure::{Lane, Quantiles, Rpo};
+use crate::analysis::measure::{CheckpointFigures, Lane, Quantiles, Results, Rpo};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
 use std::fmt;

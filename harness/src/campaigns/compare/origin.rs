@@ -8,7 +8,6 @@ use results::suite::{self, Because, Night};
 use results::sweep::{Cell, Store, Sweep};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 /// Runs lie at most so deep below the sweep or the night that they belong to.
 const DEPTH: usize = 4;

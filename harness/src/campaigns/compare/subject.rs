@@ -5,17 +5,17 @@
 //! were not made to be compared are left out and counted.
 
 use super::origin::{Origin, Origins, Served};
-use crate::exit::{Failure, Result};
+use crate::exit::{At as _, Failure, Result};
 use crate::run::judge::{judge_stretch, read_history};
 use crate::run_store::{self, Contents};
 use crate::spec::stored::{self, Stored};
 use itertools::Itertools;
 use results::Folder;
-use results::compare::aligned::{self, Aligned};
+use results::compare::aligned::{self};
 use results::compare::circumstances::{BOOTS, MACHINE};
 use results::compare::environments::ENVIRONMENT;
 use results::compare::{Comparison, Entry, Side};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// How what a machine says of the stores on it begins: of what is tested, and not of the machine.
@@ -61,10 +61,7 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
             }
         }
         if below.is_empty() {
-            return Err(Failure::usage(format!(
-                "{}: neither a run folder nor a folder with runs",
-                path.display()
-            )));
+            return Err("neither a run folder nor a folder with runs").usage_at(path);
         }
         let mut aside: BTreeMap<&str, usize> = BTreeMap::new();
         for run in below {
@@ -146,11 +143,8 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
 fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     let folder = Folder::open(path).map_err(Failure::usage)?;
     if !folder.results().exists() {
-        return Err(Failure::usage(format!(
-            "{}: the run did not finish; judge it with: shakedown analyze {}",
-            path.display(),
-            path.display()
-        )));
+        let why = "the run did not finish; judge it with: shakedown analyze";
+        return Err(format!("{why} {}", path.display())).usage_at(path);
     }
     let mut results = folder.read_results().map_err(Failure::usage)?;
     let stored = Stored::read(&folder)?;

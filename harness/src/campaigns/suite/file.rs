@@ -9,7 +9,7 @@ use results::metrics::Metric;
 use results::suite::Expectations;
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use systems::described::shipped;
 use text::yaml::{self, Error};

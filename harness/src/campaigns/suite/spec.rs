@@ -6,6 +6,7 @@ use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
 use crate::run::workload;
 use crate::spec::{Span, Spec};
+use itertools::Itertools;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
 
@@ -80,7 +81,7 @@ impl Suite {
     /// Checks every test as far as possible without starting anything. Returns the test that decides on the
     /// environment: one that has servers, if any has.
     pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<Checked> {
-        let mut decisive: Option<Checked> = None;
+        let mut all = Vec::new();
         for test in &self.tests {
             test.check_finds(origin)?;
             let checked =
@@ -88,13 +89,10 @@ impl Suite {
                     .map_err(|failure| {
                         failure.of(format_args!("{origin}: test {}", test.name()))
                     })?;
-            let decided = decisive
-                .as_ref()
-                .is_some_and(|before| before.system.servers().is_some());
-            if !decided {
-                decisive = Some(checked);
-            }
+            all.push(checked);
         }
+        let has_servers = |checked: &Checked| checked.system.servers().is_some();
+        let decisive = all.into_iter().find_or_last(has_servers);
         decisive.ok_or_else(|| Failure::usage(format!("{origin}: tests: there is none")))
     }
 }

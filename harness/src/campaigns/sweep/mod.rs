@@ -23,7 +23,7 @@ use results::sweep::{Calibrated, Calibration, Repeat, Store};
 use schedule::Schedule;
 use shared::{LONGEST, PlannedRun};
 use spec::SweepSpec;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// A sweep that goes on in its folder.

@@ -3,7 +3,7 @@
 //! would have made.
 
 use super::grid::Point;
-use results::sweep::{Cell, Measure, Repeat, Scenario, Summary};
+use results::sweep::{Cell, Repeat, Scenario, Summary};
 use results::trials;
 
 /// A run to be made.

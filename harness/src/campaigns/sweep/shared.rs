@@ -8,11 +8,11 @@
 use super::common::Common;
 use super::grid::Point;
 use super::queue::Task;
-use super::schedule::{self, LAG, MARGIN, RECOVERY, STEADY, Schedule};
+use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
 use super::spec::SweepSpec;
 use crate::run::judge::{Judged, judge_stretch, ledgers_of};
 use crate::spec::{Span, Spec};
-use nemesis::{Kind, PlannedFault, Target};
+use nemesis::PlannedFault;
 use rand::RngExt;
 use results::sweep::{Interval, Repeat, Scenario, repeat};
 use results::{Results, Stretch};

@@ -15,23 +15,11 @@ mod simulated;
 pub mod steps;
 mod trials;
 
-use crate::campaigns::sweep::grid::Point;
-use crate::campaigns::sweep::maker::Maker;
-use crate::campaigns::sweep::queue::Task;
-use crate::campaigns::sweep::schedule::{self, QUIET, Schedule};
-use crate::campaigns::sweep::shared::PlannedRun;
-use crate::campaigns::sweep::spec::SweepSpec;
 use crate::exit::Result;
-use crate::run::prepare;
 use crate::run::session::Session;
-use crate::spec::Span;
-use crate::spec::{Setting, Spec};
-use plan::PlannedTrial;
-use results::sweep::{Cell, Interval};
-use results::tune::{Store, Trial, Tuning};
-use std::collections::BTreeMap;
+use crate::spec::Spec;
+use results::tune::Store;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 /// A tuning that goes on in its folder.
 pub struct TuneEngine<'a> {

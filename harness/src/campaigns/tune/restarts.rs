@@ -17,9 +17,8 @@ use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::Checked;
-use crate::run::servers;
 use crate::run::upkeep::Upkeep;
-use crate::run::{READY, background};
+use crate::run::{READY, background, servers};
 use futures::future::{join_all, try_join_all};
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Recovered, Waited};
@@ -30,9 +29,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use systems::{ServerStatus, Servers, System};
+use systems::{ServerStatus, System};
 use testbed::process::usage::Usage;
-use testbed::{Environment, NodeId, ProcessState, Signal, files};
+use testbed::{Environment, NodeId, files};
 use tokio::time::{Instant, sleep, timeout};
 
 /// Of the pilot: how long it writes, and over how many keys.

@@ -1,10 +1,9 @@
 //! Makes the trials that [`steps`] or [`plan`] asks for, and writes each down.
 
-use super::TuneEngine;
 use super::design::{self, Candidates, Speed};
-use super::plan;
 use super::restarts::Restarts;
 use super::steps::{self, CHECK_S, TuningStep};
+use super::{TuneEngine, plan};
 use crate::campaigns::sweep::grid::title;
 use crate::campaigns::sweep::maker::{Maker, Wanted};
 use crate::campaigns::sweep::schedule::{self, QUIET};
@@ -14,16 +13,14 @@ use crate::run::prepare::{self, Checked};
 use crate::run::servers;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
-use results::amounts::{assigned, or_else};
-use results::amounts::{count, duration};
-use results::sweep::Interval;
-use results::sweep::{Cell, Durability, Repeat, Scenario};
+use itertools::Itertools;
+use results::amounts::{assigned, count, duration, or_else};
+use results::sweep::{Cell, Durability, Interval, Repeat, Scenario};
 use results::trials;
 use results::tune::{
     Controlled, Design, Method, Outcome, Purpose, STATE_SIZE, Store, TODAY, Trial, Tuning,
 };
 use std::time::{Duration, Instant};
-use systems::USUALLY_ANSWERS;
 
 /// Where runs are made there is no pilot: deploying is taken to need so many seconds.
 const DEPLOY_S: f64 = 3.0;
@@ -192,12 +189,7 @@ impl Trials<'_> {
         );
         self.tuning.design = Some(self.design.clone());
         self.engine.store.settle(&self.tuning)?;
-        let names = Vec::from_iter(
-            self.design
-                .factors
-                .iter()
-                .map(|factor| factor.name.as_str()),
-        );
+        let mut names = self.design.factors.iter().map(|factor| &factor.name);
         self.note(&format!(
             "screening {}, with {} writes at {} a second",
             names.join(", "),

@@ -16,8 +16,8 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::registry::Options;
-use systems::{Client, Servers, System};
-use testbed::{Environment, NodeId, ProcessState, Signal};
+use systems::{Client, System};
+use testbed::{Environment, NodeId};
 use tokio::signal::unix::{SignalKind, signal};
 use workloads::keys;
 

@@ -18,7 +18,7 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use systems::{Client, USUALLY_ANSWERS};
+use systems::Client;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 use workloads::keys::FILLING;

@@ -7,7 +7,7 @@ use crate::analysis::statistics::quantile;
 use crate::records::recorded::Recorded;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// What is shown before the fault and after it, and the length of a bin, in milliseconds.
 pub const BEFORE_MS: u64 = 2_000;

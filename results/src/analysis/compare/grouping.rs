@@ -66,7 +66,7 @@ fn groups<'a>(runs: &'a [Entry], varied: &BTreeSet<String>) -> BTreeMap<String, 
     let mut groups: BTreeMap<String, Vec<&Entry>> = BTreeMap::new();
     for run in runs {
         let marks = marks(run);
-        let named = varied.iter().map(|name| {
+        let mut named = varied.iter().map(|name| {
             let value = marks.get(name).map_or("default", String::as_str);
             format!("{name} {value}")
         });

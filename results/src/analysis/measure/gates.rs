@@ -2,8 +2,7 @@
 
 use super::faults::{FaultLife, FaultSummary};
 use super::{Ops, returns};
-use crate::amounts::count;
-use crate::amounts::several;
+use crate::amounts::{count, several};
 use crate::records::recorded::Recorded;
 use checker::history::faults::RUN_STOPPED;
 use checker::{Validity, Verdict};

@@ -20,8 +20,8 @@ pub(crate) enum Restoration {
     BelowResolution,
     /// Served again this long after t0.
     After(u64),
-    /// Not served again before the window ended, this long after t0.
-    Censored(u64),
+    /// Not served again before the window ended.
+    Censored,
 }
 
 /// Which probes are looked at.
@@ -89,10 +89,7 @@ impl<'a> Watch<'a> {
                 .min()
                 .or_else(|| self.served_by_healed(class))
                 .filter(|after| *after <= fault.window_end - t0)
-                .map_or(
-                    Restoration::Censored(fault.window_end - t0),
-                    Restoration::After,
-                ),
+                .map_or(Restoration::Censored, Restoration::After),
         }
     }
 

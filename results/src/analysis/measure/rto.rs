@@ -1,14 +1,12 @@
 //! RTO: from the moment a fault took effect until service was restored, per fault and over all.
 
 use super::faults::{FaultLife, FaultSummary};
-use super::latency::connection_name;
 use super::milestones::{Milestone, milestones};
 use super::observed::{Observed, RecoveryStep};
 use super::quantiles::Distribution;
-use super::rejoin;
 use super::restoration::{Class, Restoration, Watch, reconnect};
 use super::steady::{Load, Rate, Steady};
-use super::{availability, ms, ms_between};
+use super::{availability, ms, ms_between, rejoin};
 use crate::records::recorded::Recorded;
 use checker::history::observed::{Connection, Probe};
 use itertools::Itertools;
@@ -198,7 +196,7 @@ fn of_one(
             Restoration::NoProbes => None,
             Restoration::BelowResolution => Some(0.0),
             Restoration::After(after) => Some(ms(after)),
-            Restoration::Censored(_) => {
+            Restoration::Censored => {
                 rto.censored.push(name.to_owned());
                 None
             }

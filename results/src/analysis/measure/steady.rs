@@ -7,8 +7,7 @@
 
 use super::latency::successes;
 use super::{ms, ms_between};
-use crate::analysis::statistics::by_rank;
-use crate::analysis::statistics::{nearest_rank, rank_of};
+use crate::analysis::statistics::{by_rank, rank_of};
 use crate::records::recorded::{Method, Recorded};
 use serde::{Deserialize, Serialize};
 

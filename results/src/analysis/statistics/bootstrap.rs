@@ -22,7 +22,8 @@ pub fn interval(
     if values.len() < 2 {
         return None;
     }
-    percentiles(confidence, seed, |random| statistic(&draw(values, random)))
+    let found = resampled(seed, |random| statistic(&draw(values, random)));
+    percentiles(found, confidence)
 }
 
 /// The same for a statistic of two samples that are drawn independently, such as the ratio of their medians.
@@ -35,22 +36,20 @@ pub fn interval_of_two(
     if a.len() < 2 || b.len() < 2 {
         return None;
     }
-    percentiles(confidence, seed, |random| {
-        statistic(&draw(a, random), &draw(b, random))
-    })
+    let of_drawn = |random: &mut Random| statistic(&draw(a, random), &draw(b, random));
+    percentiles(resampled(seed, of_drawn), confidence)
 }
 
 fn draw(from: &[f64], random: &mut Random) -> Vec<f64> {
     Vec::from_iter(from.iter().map(|_| from[random.below(from.len())]))
 }
 
-fn percentiles(
-    confidence: f64,
-    seed: u64,
-    resampled: impl Fn(&mut Random) -> Option<f64>,
-) -> Option<Interval> {
+fn resampled(seed: u64, of_drawn: impl Fn(&mut Random) -> Option<f64>) -> Vec<f64> {
     let mut random = Random::new(seed);
-    let mut found = Vec::from_iter((0..RESAMPLES).filter_map(|_| resampled(&mut random)));
+    Vec::from_iter((0..RESAMPLES).filter_map(|_| of_drawn(&mut random)))
+}
+
+fn percentiles(mut found: Vec<f64>, confidence: f64) -> Option<Interval> {
     found.sort_by(f64::total_cmp);
     let tail = (1.0 - confidence) / 2.0;
     Some(Interval {
@@ -72,7 +71,8 @@ mod tests {
     fn the_spread_of_the_mice_is_the_published_one() {
         // Table 2.2: the standard error of the mean goes to 23.36, that of the median to 37.83.
         let error = |statistic: fn(&[f64]) -> Option<f64>| {
-            variance(&resampled(&TREATED, 1, statistic)).unwrap().sqrt()
+            let found = resampled(1, |random| statistic(&draw(&TREATED, random)));
+            variance(&found).unwrap().sqrt()
         };
         assert!((error(mean) - 23.36).abs() < 1.2, "{}", error(mean));
         assert!((error(median) - 37.83).abs() < 2.0, "{}", error(median));

@@ -4,8 +4,7 @@ use super::predicted::{self, Predicted};
 use super::waiting::Summary;
 use crate::analysis::statistics::line::r_squared;
 use crate::analysis::statistics::mean;
-use crate::records::sweep::Measure;
-use crate::records::sweep::{Calibration, Cell, Interval, Scenario, Sweep, Waited};
+use crate::records::sweep::{Calibration, Cell, Interval, Measure, Scenario, Sweep, Waited};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -175,7 +174,7 @@ pub fn interval_settings(sweep: &Sweep) -> Vec<&str> {
 
 /// The settings of a cell but those, as `checkpoint.mode=full sync=always`.
 pub fn others(sweep: &Sweep, cell: &Cell, but: &[&str]) -> String {
-    let settings = sweep.varied.iter().filter_map(|name| {
+    let mut settings = sweep.varied.iter().filter_map(|name| {
         let value = cell.settings.get(name)?;
         (!but.contains(&name.as_str())).then(|| format!("{name}={value}"))
     });

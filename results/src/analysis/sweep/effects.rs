@@ -1,8 +1,7 @@
 //! What each setting of a sweep does to recovery: cells that differ in it alone, held against each other round by round.
 
-use crate::analysis::statistics::mean;
 use crate::analysis::trials::Effect;
-use crate::records::sweep::{Cell, Measure, Repeat, Scenario, Sweep};
+use crate::records::sweep::{Cell, Measure, Scenario, Sweep};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -8,12 +8,9 @@ use super::loss::{Loss, is_allowed, losses};
 use super::optimum::{Optimum, Overhead, optima, overheads};
 use super::recommend::{Recommendation, recommend};
 use crate::amounts::count;
-use crate::records::sweep::Cell;
-use crate::records::sweep::Target;
-use crate::records::sweep::{Calibration, Repeat, Scenario, Sweep};
+use crate::records::sweep::{Calibration, Cell, Repeat, Scenario, Sweep, Target};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 /// `results.json` of a sweep, but for the records themselves.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

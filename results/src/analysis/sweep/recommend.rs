@@ -3,8 +3,7 @@
 use super::cost::{Costs, Spread};
 use super::loss::{Loss, Verdict};
 use super::waiting::{Quantile, Summary};
-use crate::records::sweep::{Cell, Durability, Scenario, Sweep};
-use crate::records::sweep::{Measure, Target};
+use crate::records::sweep::{Cell, Durability, Measure, Scenario, Sweep, Target};
 use serde::{Deserialize, Serialize};
 
 /// One combination of settings, judged.

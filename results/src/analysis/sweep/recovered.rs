@@ -1,7 +1,6 @@
 //! From one judged run to what a sweep keeps of it.
 
-use crate::analysis::measure::Results;
-use crate::analysis::measure::{FaultSummary, Recovery, Rto};
+use crate::analysis::measure::{FaultSummary, Recovery, Results, Rto};
 use crate::records::recorded::Recorded;
 use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, Waited};
 use checker::history::observed::Sample;

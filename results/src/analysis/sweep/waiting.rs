@@ -1,8 +1,7 @@
 //! Durations of which some were not seen to end: numbered, ordered and summed up without leaving those out.
 
-use crate::analysis::statistics::by_rank;
 use crate::analysis::statistics::censored::{self, Reading};
-use crate::analysis::statistics::{bootstrap, mean, rank_of};
+use crate::analysis::statistics::{bootstrap, by_rank, mean};
 use crate::records::sweep::Waited;
 use serde::{Deserialize, Serialize};
 

@@ -5,14 +5,13 @@ use super::controlled::Controlled;
 use super::model::{Model, log_length};
 use crate::analysis::statistics::proportion;
 use crate::analysis::sweep::Summary;
-use crate::records::sweep::Waited;
-use crate::records::sweep::{Durability, Interval, Scenario};
+use crate::records::sweep::{Durability, Interval, Scenario, Waited};
 use crate::records::tune::{Design, Purpose, Trial, Tuning};
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Answer {
     pub outcome: Outcome,
     /// Every setting that was tried, from the most frequent checkpoints to the rarest.
@@ -34,7 +33,7 @@ pub struct Answer {
     pub controlled: Option<Controlled>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     Found,
@@ -43,6 +42,7 @@ pub enum Outcome {
     /// Not even the most frequent checkpoints make recoveries short enough.
     Impossible,
     /// The time was over before there was an answer.
+    #[default]
     Unsure,
 }
 
@@ -146,22 +146,17 @@ impl Answer {
         Self {
             outcome,
             chosen,
-            off: None,
             loss: loss(tuning),
             violations: violations(tuning),
-            controlled: None,
-            choices: Vec::new(),
-            beyond: None,
             tried,
             model,
+            ..Self::default()
         }
     }
 
     fn of_design(tuning: &Tuning, design: &Design) -> Self {
         let found = Controlled::of(tuning, design);
-        let levels = found
-            .factor(design)
-            .map_or(Vec::new(), |factor| found.levels(factor));
+        let levels = found.tuned_levels(design);
         let trials_of = |of: usize| {
             let is_of = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == of);
             tuning.trials.iter().filter(is_of)

@@ -15,7 +15,7 @@ const RESOLUTION_MS: f64 = 10.0;
 /// A log of this share of its interval is about as long as it gets.
 const NEARLY_FULL: f64 = 0.75;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Controlled {
     /// Today's variant first, then by factor.
     pub tested: Vec<Tested>,
@@ -34,19 +34,11 @@ pub struct Controlled {
 
 impl Controlled {
     pub fn of(tuning: &Tuning, design: &Design) -> Self {
+        let tested = |variant| Tested::of(tuning, design.method, variant);
         let mut found = Self {
-            tested: Vec::new(),
-            effects: Vec::new(),
-            tuned: None,
-            matters: false,
-            ms_per_entry: None,
-            chosen: None,
-            outcome: Outcome::Unsure,
+            tested: (0..design.variants.len()).filter_map(tested).collect(),
+            ..Self::default()
         };
-        let variants = 0..design.variants.len();
-        found.tested = variants
-            .filter_map(|variant| Tested::of(tuning, design.method, variant))
-            .collect();
         let effects = design
             .factors
             .iter()
@@ -89,6 +81,12 @@ impl Controlled {
         levels
             .filter_map(|level| Some((level, self.variant(level.variant)?)))
             .collect()
+    }
+
+    /// Those of the factor that is tuned.
+    pub(crate) fn tuned_levels<'a>(&'a self, design: &'a Design) -> Vec<(&'a Level, &'a Tested)> {
+        self.factor(design)
+            .map_or(Vec::new(), |factor| self.levels(factor))
     }
 
     pub fn effect_at(&self, factor: &Factor, level: &Level) -> Option<&Effect> {
@@ -256,7 +254,7 @@ fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
     let changes = design.variants[variant]
         .iter()
         .chain(today.filter(|_| variant == TODAY));
-    let said = changes.map(|(key, value)| match key.as_str() {
+    let mut said = changes.map(|(key, value)| match key.as_str() {
         STATE_SIZE => format!("--{key} {value}"),
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),
         _ => format!("{key}={value}"),

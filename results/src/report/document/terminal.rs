@@ -7,7 +7,7 @@ use super::{Block, Card, Document, Facts, Section, Table};
 use itertools::Itertools;
 use tabled::builder::Builder;
 use tabled::settings::object::Columns;
-use tabled::settings::{Alignment, Modify, Padding, Style};
+use tabled::settings::{Alignment, Padding, Style};
 use text::shown::word;
 
 impl Document {

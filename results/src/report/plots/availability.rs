@@ -2,7 +2,6 @@
 //! kept connections above and new ones below. Served is a thin line, not served a full bar.
 
 use super::timeline::Timeline;
-use crate::analysis::measure::served;
 use crate::records::recorded::Recorded;
 use crate::report::draw::{Color, Font, Picture, Side};
 use checker::history::observed::Connection;

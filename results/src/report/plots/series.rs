@@ -3,7 +3,7 @@
 
 use super::strips;
 use super::timeline::Timeline;
-use crate::analysis::measure::{completions, served};
+use crate::analysis::measure::completions;
 use crate::analysis::statistics::nearest_rank;
 use crate::records::recorded::Recorded;
 use checker::Phase;

@@ -1,7 +1,6 @@
 //! What the pictures over the time of a run share: their scale, its bins, and the faults as bands behind them.
 
-use crate::analysis::measure::lives;
-use crate::analysis::measure::served;
+use crate::analysis::measure::{lives, served};
 use crate::records::recorded::Recorded;
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Picture, Side, width};
 use checker::history::observed::Probe;

@@ -2,9 +2,9 @@
 //! folded where its number is used.
 
 mod cursor;
-mod evidence;
 mod known;
 mod meanings;
+mod proofs;
 mod recovery;
 mod returns;
 mod state;
@@ -31,8 +31,8 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         results.valid != Validity::Valid,
         results.valid == Validity::Unknown,
     );
-    let checks = || evidence::checks(results);
-    let gates = || evidence::gates(results);
+    let checks = || proofs::checks(results);
+    let gates = || proofs::gates(results);
     let sections = [
         // Who reads of a violation, or of doubt, wants to see why before anything else.
         bad.then(checks),
@@ -41,7 +41,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         Some(state::section(results, plots)),
         Some(timeline(plots)),
         (!bad).then(checks),
-        Some(evidence::faults(results, plots)),
+        Some(proofs::faults(results, plots)),
         Some(latency(results)),
         Some(availability(results)),
         (!doubt).then(gates),

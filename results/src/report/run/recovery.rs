@@ -158,7 +158,7 @@ pub fn fault_by_fault(results: &Results) -> Table {
         .number("steady", |fault| later(fault, RecoveryStep::Steady))
         .number("caught up", |fault| later(fault, RecoveryStep::Rejoin))
         .text("by", |fault| {
-            let ways = fault.returns.iter().map(|way| match way.ratio {
+            let mut ways = fault.returns.iter().map(|way| match way.ratio {
                 Some(part) if way.by == By::Delta => format!("delta {}", ratio(Some(part))),
                 _ => way.by.name().to_owned(),
             });

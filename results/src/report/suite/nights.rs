@@ -9,7 +9,6 @@ use crate::report::document::{
 use crate::suite::reds::Red;
 use crate::suite::{Outcome, Summary};
 use itertools::Itertools;
-use std::collections::BTreeSet;
 
 /// So many of the latest nights are looked at.
 pub const NIGHTS: usize = 60;

@@ -4,13 +4,12 @@ use crate::report::document::{Rows, Table};
 use crate::suite::{Plan, Test};
 use itertools::Itertools;
 use serde_json::Value;
-use std::collections::BTreeSet;
 
 pub fn plan(plan: &Plan) -> String {
     let seeds =
         |test: &Test| -> Vec<u64> { test.corpus.iter().chain(&test.seeds).copied().collect() };
     let expected = |test: &Test| {
-        let expected = test
+        let mut expected = test
             .expect
             .iter()
             .map(|(name, text)| format!("{name} {text}"));

@@ -1,8 +1,7 @@
 //! All that is said of a sweep: the answer first.
 
 use super::words::{self, percent};
-use crate::amounts::{assigned, rate};
-use crate::amounts::{count, duration, optional};
+use crate::amounts::{assigned, count, duration, optional, rate};
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, badged, code, explained, footer,
     good, heading, report_of, texts,
@@ -10,8 +9,7 @@ use crate::report::document::{
 use crate::report::effects;
 use crate::report::plots::sweep::{Mark, costs, durations, interval_words, phases};
 use crate::sweep::{
-    Chart, Costs, CurveCell, Findings, Interval, Judged, Loss, Measure, Optimum, STEP, Sweep,
-    Verdict,
+    Chart, CurveCell, Findings, Interval, Judged, Measure, Optimum, STEP, Sweep, Verdict,
 };
 use ::text::shown::capital;
 

@@ -8,7 +8,6 @@ use crate::sweep::{
     Spread, Summary, Target, Verdict,
 };
 use itertools::Itertools;
-use std::collections::BTreeMap;
 
 /// The answer in a few sentences.
 pub fn answer(findings: &Findings) -> Vec<String> {
@@ -276,7 +275,7 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
 
 /// What checkpoints cost in time of work, for each kind of setting.
 pub fn overheads(findings: &Findings) -> String {
-    let words = findings.overheads.iter().map(|one| {
+    let mut words = findings.overheads.iter().map(|one| {
         let bound = if one.at_most { "at most " } else { "" };
         let settings = match one.settings.is_empty() {
             true => String::new(),

@@ -44,9 +44,7 @@ impl Scale {
 /// Every recovery at a setting that was tried: checkpoints in an hour, and its time.
 fn points(tuning: &Tuning, answer: &Answer) -> Vec<(f64, f64)> {
     if let (Some(found), Some(design)) = (&answer.controlled, &tuning.design) {
-        let levels = found
-            .factor(design)
-            .map_or(Vec::new(), |factor| found.levels(factor));
+        let levels = found.tuned_levels(design);
         let of_levels = levels
             .iter()
             .zip(&answer.tried)

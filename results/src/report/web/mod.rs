@@ -18,7 +18,7 @@ pub mod row;
 pub mod run;
 pub mod trend;
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The policy of every page made here: own style, own scripts, own pictures, nothing inline and nothing from

@@ -145,7 +145,7 @@ fn own(place: &CurveCell) -> Vec<(String, f64)> {
 
 fn curve_names(chart: &Chart) -> String {
     let curves = chart.curves.iter().enumerate();
-    let named = curves.map(|(at, curve)| format!("{}: {}", letter(at), curve.name));
+    let mut named = curves.map(|(at, curve)| format!("{}: {}", letter(at), curve.name));
     format!("; in the order of the curves ({})", named.join("; "))
 }
 

@@ -70,7 +70,7 @@ fn servers(explanation: &Explanation, run: &Run) -> Option<String> {
         let node = run.asked(operation.process)?;
         asked.entry(node).or_default().insert(operation.process);
     }
-    let told = asked.iter().map(|(node, processes)| {
+    let mut told = asked.iter().map(|(node, processes)| {
         let word = if processes.len() == 1 {
             "process"
         } else {
