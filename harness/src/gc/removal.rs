@@ -45,6 +45,7 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+    use std::path::Path;
     use std::time::Duration;
 
     fn found(path: &Path) -> StoredRun {

@@ -139,17 +139,7 @@ fn a_comparison_that_was_killed_goes_on_with_whole_pairs() {
 
 #[test]
 fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
-    let place = Workplace::new();
-    std::fs::create_dir(place.dir.path().join("begun")).unwrap();
-    place.write("begun/tune.yaml", "{}");
-    let header = serde_json::json!({
-        "name": "strata", "seed": 1, "system": "strata", "started": "", "version": "", "resume": "", "machine": [],
-        "setting": "checkpoint.every", "unit": "entries", "from": 1, "to": 9, "target": {"rto_ms": 1.0}, "after": "kill-all",
-        "budget_s": 120.0, "aimed_per_s": 1.0, "write_bytes": 1,
-    });
-    place.write("begun/tune.json", &header.to_string());
-    let trial = serde_json::json!({"cell": {"number": 1, "scenario": "kill-all", "settings": {}}, "seconds": 150.0, "repeat": {}});
-    place.write("begun/trials.jsonl", &format!("{trial}\n"));
+    let place = begun_without_design(150.0);
     let (code, stdout, stderr) = place.run(&["tune", "begun", "--for", "2s", "--json"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
     assert_eq!(
@@ -210,4 +200,36 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
         assert!(stderr.contains(named), "{args:?}: {stderr}");
     }
     assert!(!place.dir.path().join("runs").exists());
+}
+
+/// The folder `begun`, as earlier versions left it after one run of so many seconds.
+fn begun_without_design(seconds: f64) -> Workplace {
+    let place = Workplace::new();
+    std::fs::create_dir(place.dir.path().join("begun")).unwrap();
+    place.write(
+        "begun/tune.yaml",
+        "{nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, nemesis: []}",
+    );
+    let header = serde_json::json!({
+        "name": "strata", "seed": 1, "system": "strata", "started": "", "version": "", "resume": "", "machine": [],
+        "setting": "checkpoint.every", "unit": "entries", "from": 1, "to": 9, "target": {"rto_ms": 1.0}, "after": "kill-all",
+        "budget_s": 120.0, "aimed_per_s": 1.0, "write_bytes": 1,
+    });
+    place.write("begun/tune.json", &header.to_string());
+    let trial = serde_json::json!({"cell": {"number": 1, "scenario": "kill-all", "settings": {}}, "seconds": seconds, "repeat": {}});
+    place.write("begun/trials.jsonl", &format!("{trial}\n"));
+    place
+}
+
+#[test]
+fn a_tuning_without_a_design_goes_on_with_the_run_that_its_planner_asks_for() {
+    let place = begun_without_design(98.0);
+    let (_, stdout, stderr) = place.run(&["tune", "begun", "--json"]);
+    let said =
+        "22s left; run 2, what replaying takes, by a log that grows: kill-all, checkpoint.every=0";
+    assert!(stderr.contains(said), "{stderr}");
+    let trial = &serde_json::from_str::<Value>(&stdout).unwrap()["trials"][1];
+    assert_eq!(trial["cell"]["interval"], "never", "{trial}");
+    assert_eq!(trial["cell"]["wanted"], 4, "{trial}");
+    assert!(trial["repeat"]["recoveries"][0].is_object(), "{trial}");
 }

@@ -60,7 +60,7 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::sweep::{Recovered, Waited};
+    use crate::records::sweep::{Recovered, Repeat, Waited};
 
     #[test]
     fn only_cells_that_differ_in_one_setting_are_held_against_each_other() {
