@@ -2,31 +2,52 @@
 //! passed it. One sentence each, led by what it is about. None of them changes the verdict; what must not be
 //! missing is a gate ([`super::gates`]).
 
-use super::Ops;
 use super::faults::FaultSummary;
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
 use checker::{Key, Phase};
-use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The sentences: first those that the run itself was given, then those that its records tell.
 pub(super) fn not_exercised(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
+    let mut found = recorded.run.not_exercised.clone();
     let told = [
-        recorded.run.not_exercised.clone(),
         clients(recorded),
         servers(recorded, faults),
         schedule(recorded, faults),
     ];
-    told.into_iter().flatten().unique().collect()
+    for sentence in told.into_iter().flatten() {
+        if !found.contains(&sentence) {
+            found.push(sentence);
+        }
+    }
+    found
+}
+
+/// How the operations of one name ended.
+#[derive(Default)]
+struct Ends {
+    ok: u64,
+    fail: u64,
 }
 
 fn clients(recorded: &Recorded) -> Vec<String> {
-    let events = &recorded.history.events;
-    let by_name = events.iter().into_group_map_by(|event| event.op.name());
-    let ends = BTreeMap::from_iter(by_name.into_iter().map(|(name, all)| (name, Ops::of(all))));
+    let mut ends: BTreeMap<&'static str, Ends> = BTreeMap::new();
+    let mut invoked = 0u64;
+    let mut completed = 0u64;
+    let mut info = 0u64;
+    for event in &recorded.history.events {
+        let ends = ends.entry(event.op.name()).or_default();
+        match event.phase {
+            Phase::Invoke => invoked += 1,
+            Phase::Ok(_) => ends.ok += 1,
+            Phase::Fail(_) => ends.fail += 1,
+            Phase::Info(_) => info += 1,
+        }
+        completed += u64::from(event.phase != Phase::Invoke);
+    }
     let mut found = Vec::new();
-    if events.is_empty() {
+    if invoked == 0 {
         return vec!["Operations: no client asked for anything.".into()];
     }
     for (name, ends) in &ends {
@@ -37,7 +58,7 @@ fn clients(recorded: &Recorded) -> Vec<String> {
     if ends.get("cas").is_some_and(|cas| cas.fail == 0) {
         found.push("Conditions: no cas failed, so none was seen to compare before it set.".into());
     }
-    if ends.values().all(|ends| ends.info == 0) {
+    if info == 0 && completed == invoked {
         found.push(
             "Unknown outcomes: every operation was answered, so none had to be allowed to have happened or not."
                 .into(),

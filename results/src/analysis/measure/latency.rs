@@ -3,11 +3,10 @@
 //! stall counts as often as it would have been felt). Both are stated with the numbers.
 
 use super::availability::in_load;
-use super::quantiles::Quantiles;
+use super::quantiles::{Latencies, Quantiles};
 use crate::records::recorded::Recorded;
 use checker::Phase;
 use checker::history::observed::Connection;
-use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 
@@ -57,14 +56,33 @@ pub(crate) fn successes(recorded: &Recorded) -> Vec<(u64, u64)> {
 }
 
 pub(super) fn latency(recorded: &Recorded) -> Latency {
-    let operations = completions(recorded)
-        .filter(|one| matches!(one.phase, Phase::Ok(_)) && one.at <= recorded.marks.load_end)
-        .map(|one| ([one.f, "all"], one.latency));
-    let probes = in_load(recorded).filter(|probe| probe.ok).map(|probe| {
-        let kind = if probe.write { "write" } else { "read" };
+    let mut operations: BTreeMap<&str, Latencies> = BTreeMap::new();
+    let mut probes: BTreeMap<&str, Latencies> = BTreeMap::new();
+    fn record<'a>(of: &mut BTreeMap<&'a str, Latencies>, name: &'a str, nanoseconds: u64) {
+        of.entry(name)
+            .or_insert_with(Latencies::new)
+            .record(nanoseconds);
+    }
+    for completion in completions(recorded) {
+        if matches!(completion.phase, Phase::Ok(_)) && completion.at <= recorded.marks.load_end {
+            record(&mut operations, completion.f, completion.latency);
+            record(&mut operations, "all", completion.latency);
+        }
+    }
+    for probe in in_load(recorded).filter(|probe| probe.ok) {
         let took = probe.done.saturating_sub(probe.intended);
-        ([kind, connection_name(probe.connection)], took)
-    });
+        record(
+            &mut probes,
+            if probe.write { "write" } else { "read" },
+            took,
+        );
+        record(&mut probes, connection_name(probe.connection), took);
+    }
+    let quantiles = |of: BTreeMap<&str, Latencies>| {
+        of.into_iter()
+            .map(|(name, latencies)| (name.to_owned(), latencies.quantiles()))
+            .collect()
+    };
     Latency {
         operations: quantiles(operations),
         probes: quantiles(probes),
@@ -73,16 +91,7 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
     }
 }
 
-/// Each latency counts under both of its names.
-fn quantiles<'a>(all: impl Iterator<Item = ([&'a str; 2], u64)>) -> BTreeMap<String, Quantiles> {
-    all.flat_map(|(names, took)| names.map(|name| (name, took)))
-        .into_group_map()
-        .into_iter()
-        .map(|(name, took)| (name.to_owned(), Quantiles::of(took)))
-        .collect()
-}
-
-pub(super) fn connection_name(connection: Connection) -> &'static str {
+pub(crate) fn connection_name(connection: Connection) -> &'static str {
     match connection {
         Connection::Kept => "kept",
         Connection::New => "new",

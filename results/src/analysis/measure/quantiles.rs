@@ -1,7 +1,7 @@
 //! Quantiles of latencies and of recovery times.
 
-use crate::analysis::statistics::by_rank;
 use crate::analysis::statistics::censored::{self, Reading};
+use crate::analysis::statistics::nearest_rank;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
@@ -37,22 +37,33 @@ pub struct Distribution {
     pub max_at_least_ms: Option<f64>,
 }
 
-impl Quantiles {
-    /// Counted in microseconds up to an hour, with three significant digits.
-    pub(super) fn of(nanoseconds: impl IntoIterator<Item = u64>) -> Self {
-        let mut counted = Histogram::<u64>::new_with_bounds(1, 3_600_000_000, 3)
+/// Counts latencies: microseconds up to an hour, three significant digits.
+#[derive(Clone, Debug)]
+pub(crate) struct Latencies(Histogram<u64>);
+
+impl Latencies {
+    pub fn new() -> Self {
+        let histogram = Histogram::new_with_bounds(1, 3_600_000_000, 3)
             .expect("constant bounds that hdrhistogram accepts");
-        for one in nanoseconds {
-            counted.saturating_record(one.div_ceil(1_000));
+        Self(histogram)
+    }
+
+    pub fn record(&mut self, nanoseconds: u64) {
+        self.0.saturating_record(nanoseconds.div_ceil(1_000));
+    }
+
+    pub fn quantiles(&self) -> Quantiles {
+        let at = |quantile| self.0.value_at_quantile(quantile) as f64 / 1e3;
+        if self.0.is_empty() {
+            return Quantiles::default();
         }
-        let at = |quantile| counted.value_at_quantile(quantile) as f64 / 1e3;
-        Self {
-            n: counted.len(),
+        Quantiles {
+            n: self.0.len(),
             p50_ms: at(0.5),
             p90_ms: at(0.9),
             p99_ms: at(0.99),
             p99_9_ms: at(0.999),
-            max_ms: counted.max() as f64 / 1e3,
+            max_ms: self.0.max() as f64 / 1e3,
         }
     }
 }
@@ -66,7 +77,11 @@ impl Distribution {
     pub fn of_readings(readings_ms: impl IntoIterator<Item = Reading>) -> Self {
         let readings: Vec<Reading> = readings_ms.into_iter().collect();
         let at = |quantile: f64| {
-            let found = censored::quantile(&readings, |values| by_rank(values, quantile));
+            let found = censored::quantile(&readings, |values| {
+                let mut sorted = values.to_vec();
+                sorted.sort_by(f64::total_cmp);
+                nearest_rank(&sorted, quantile)
+            });
             let bound = found.filter(|found| !found.is_exact());
             (found.and_then(Reading::exact), bound.map(Reading::known))
         };
@@ -104,7 +119,11 @@ mod tests {
 
     #[test]
     fn quantiles_of_a_thousand_known_latencies_are_exact_to_three_digits() {
-        let q = Quantiles::of((1..=1_000).map(|n| n * 1_000_000));
+        let mut latencies = Latencies::new();
+        for n in 1..=1_000u64 {
+            latencies.record(n * 1_000_000);
+        }
+        let q = latencies.quantiles();
         assert_eq!(q.n, 1_000);
         for (found, expected) in [
             (q.p50_ms, 500.0),
@@ -119,7 +138,9 @@ mod tests {
 
     #[test]
     fn a_latency_beyond_the_scale_is_kept_at_its_end() {
-        assert!(Quantiles::of([u64::MAX]).max_ms >= 3_600_000.0);
+        let mut latencies = Latencies::new();
+        latencies.record(u64::MAX);
+        assert!(latencies.quantiles().max_ms >= 3_600_000.0);
     }
 
     #[test]

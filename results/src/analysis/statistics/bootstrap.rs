@@ -22,8 +22,7 @@ pub fn interval(
     if values.len() < 2 {
         return None;
     }
-    let found = resampled(seed, |random| statistic(&draw(values, random)));
-    percentiles(found, confidence)
+    percentiles(resampled(values, seed, statistic), confidence)
 }
 
 /// The same for a statistic of two samples that are drawn independently, such as the ratio of their medians.
@@ -36,17 +35,30 @@ pub fn interval_of_two(
     if a.len() < 2 || b.len() < 2 {
         return None;
     }
-    let of_drawn = |random: &mut Random| statistic(&draw(a, random), &draw(b, random));
-    percentiles(resampled(seed, of_drawn), confidence)
-}
-
-fn draw(from: &[f64], random: &mut Random) -> Vec<f64> {
-    Vec::from_iter(from.iter().map(|_| from[random.below(from.len())]))
-}
-
-fn resampled(seed: u64, of_drawn: impl Fn(&mut Random) -> Option<f64>) -> Vec<f64> {
     let mut random = Random::new(seed);
-    Vec::from_iter((0..RESAMPLES).filter_map(|_| of_drawn(&mut random)))
+    let (mut drawn_a, mut drawn_b) = (a.to_vec(), b.to_vec());
+    let found = (0..RESAMPLES).filter_map(|_| {
+        draw(a, &mut drawn_a, &mut random);
+        draw(b, &mut drawn_b, &mut random);
+        statistic(&drawn_a, &drawn_b)
+    });
+    percentiles(found.collect(), confidence)
+}
+
+fn resampled(values: &[f64], seed: u64, statistic: impl Fn(&[f64]) -> Option<f64>) -> Vec<f64> {
+    let mut random = Random::new(seed);
+    let mut drawn = values.to_vec();
+    let found = (0..RESAMPLES).filter_map(|_| {
+        draw(values, &mut drawn, &mut random);
+        statistic(&drawn)
+    });
+    found.collect()
+}
+
+fn draw(from: &[f64], into: &mut [f64], random: &mut Random) {
+    for value in into {
+        *value = from[random.below(from.len())];
+    }
 }
 
 fn percentiles(mut found: Vec<f64>, confidence: f64) -> Option<Interval> {
@@ -71,8 +83,7 @@ mod tests {
     fn the_spread_of_the_mice_is_the_published_one() {
         // Table 2.2: the standard error of the mean goes to 23.36, that of the median to 37.83.
         let error = |statistic: fn(&[f64]) -> Option<f64>| {
-            let found = resampled(1, |random| statistic(&draw(&TREATED, random)));
-            variance(&found).unwrap().sqrt()
+            variance(&resampled(&TREATED, 1, statistic)).unwrap().sqrt()
         };
         assert!((error(mean) - 23.36).abs() < 1.2, "{}", error(mean));
         assert!((error(median) - 37.83).abs() < 2.0, "{}", error(median));

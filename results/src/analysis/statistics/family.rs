@@ -11,7 +11,6 @@
 
 use super::mean;
 use super::random::Random;
-use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// Deals tried when there are more than that.
@@ -206,8 +205,21 @@ fn ways(all: usize, chosen: usize) -> f64 {
 }
 
 fn every_deal(runs: usize, new: usize, visit: &mut impl FnMut(&[bool])) {
-    for chosen in (0..runs).combinations(new) {
-        visit(&(0..runs).map(|run| chosen.contains(&run)).collect_vec());
+    let mut chosen: Vec<usize> = (0..new).collect();
+    loop {
+        let mut is_new = vec![false; runs];
+        for run in &chosen {
+            is_new[*run] = true;
+        }
+        visit(&is_new);
+        // The last place that can still move up.
+        let Some(place) = (0..new).rev().find(|n| chosen[*n] < runs - new + n) else {
+            return;
+        };
+        chosen[place] += 1;
+        for later in place + 1..new {
+            chosen[later] = chosen[later - 1] + 1;
+        }
     }
 }
 
