@@ -6,7 +6,8 @@ mod specimen;
 use results::{measure, plots, report};
 
 #[test]
-fn the_page_of_a_long_run_with_many_faults_is_under_three_megabytes() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_the_page_of_a_long_run_with_many_faults_is_under_three_megabytes() {
     let mut short = specimen::recorded();
     // A tenth of the clients: the page counts bins and faults, and is not to grow with operations.
     short
@@ -31,7 +32,8 @@ fn the_page_of_a_long_run_with_many_faults_is_under_three_megabytes() {
 }
 
 #[test]
-fn of_very_many_faults_the_slowest_are_drawn_and_the_others_linked() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_of_very_many_faults_the_slowest_are_drawn_and_the_others_linked() {
     let mut short = specimen::recorded();
     short
         .history

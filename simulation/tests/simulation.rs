@@ -13,7 +13,8 @@ fn assert_holds(seed: u64) -> Coverage {
 }
 
 #[test]
-fn fixed_seeds_hold_and_reach_every_rare_path() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_fixed_seeds_hold_and_reach_every_rare_path() {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let play = |first| {
         let seeds = (first..300).step_by(cores);

@@ -213,7 +213,8 @@ impl model::Visitor for CompareLarger {
 }
 
 #[test]
-fn larger_histories_are_judged_alike_by_all_that_is_known_and_by_steps_alone() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_larger_histories_are_judged_alike_by_all_that_is_known_and_by_steps_alone() {
     for (kind, [values, _]) in MODELS {
         let argument = match kind {
             Kind::Semaphore(_) => Some("2"),

@@ -144,7 +144,8 @@ fn accounts_and_messages(shards: &[Machine]) -> (BTreeMap<i64, i64>, i64) {
 }
 
 #[test]
-fn every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
     let _turn = turn();
     // `SHAKEDOWN_SNAPSHOT_RUNS=20 cargo test --test program every_snapshot -- --nocapture` makes more runs.
     let runs = std::env::var("SHAKEDOWN_SNAPSHOT_RUNS").map_or(1, |runs| runs.parse().unwrap());

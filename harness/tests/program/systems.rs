@@ -50,7 +50,8 @@ fn a_description_is_tried_and_what_is_wrong_in_it_is_shown() {
 }
 
 #[test]
-fn a_store_in_python_is_tested_like_any_other() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_store_in_python_is_tested_like_any_other() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }

@@ -37,7 +37,8 @@ fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &
 }
 
 #[test]
-fn a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
     if Command::new("python3").arg("--version").output().is_err() {
         return skip("python3 is not installed");
     }

@@ -269,7 +269,8 @@ fn any_flipped_bit_of_any_file_is_refused_by_name() {
 }
 
 #[test]
-fn an_hour_of_writes_keeps_chain_and_write_amplification_within_their_bounds() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_hour_of_writes_keeps_chain_and_write_amplification_within_their_bounds() {
     // Each on a core of its own: none of them waits for anything.
     std::thread::scope(|scope| {
         for every in [100, 1_000, 10_000, WRITES + 1] {

@@ -148,7 +148,8 @@ fn chosen(found: &Controlled) -> &str {
 }
 
 #[test]
-fn planted_effects_are_found_within_a_fifth_and_the_idle_setting_is_called_idle() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_planted_effects_are_found_within_a_fifth_and_the_idle_setting_is_called_idle() {
     let mut wrong = [0; 4];
     for seed in 0..2_000 {
         let (_, found) = play(asked(seed, 1_050.0));

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(45);
 
 #[test]
-fn a_machine_cut_off_for_longer_than_its_agent_waits_undoes_the_run_which_goes_on_without_it() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_machine_cut_off_for_longer_than_its_agent_waits_undoes_the_run_which_goes_on_without_it()
+{
     in_lab(3, "ssh::apart::given_up");
 }
 
@@ -71,7 +73,8 @@ fn given_up() {
 }
 
 #[test]
-fn a_slow_machine_has_time_to_change_its_rules() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_slow_machine_has_time_to_change_its_rules() {
     in_lab(3, "ssh::apart::slow");
 }
 

@@ -139,7 +139,8 @@ fn whole_test() {
 }
 
 #[test]
-fn machines_that_reboot_come_back_with_what_they_had_stored() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_machines_that_reboot_come_back_with_what_they_had_stored() {
     in_lonely_lab(3, "ssh::rebooted");
 }
 
@@ -320,7 +321,8 @@ fn await_fault(run: &mut Child) {
 }
 
 #[test]
-fn a_run_goes_on_while_one_machine_can_not_be_reached() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_run_goes_on_while_one_machine_can_not_be_reached() {
     in_lab(3, "ssh::cut_connection");
 }
 

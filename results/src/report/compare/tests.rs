@@ -405,7 +405,8 @@ fn the_top_says_who_recovers_sooner_with_an_interval_and_without_jargon() {
 }
 
 #[test]
-fn equal_sides_in_turns_seldom_differ_and_no_interval_without_zero_is_called_noise() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_equal_sides_in_turns_seldom_differ_and_no_interval_without_zero_is_called_noise() {
     let mut random = Random::new(33);
     let (mut alarms, mut doubts) = (0, 0);
     for _ in 0..100 {
