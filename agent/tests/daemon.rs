@@ -1,5 +1,8 @@
 //! The agent as a controller meets it: over pipes to `attach`, which are cut and joined again.
 
+#[path = "../../harness/tests/tools/mod.rs"]
+mod tools;
+
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -173,7 +176,7 @@ fn a_killed_agent_takes_its_servers_along_and_heal_removes_the_rest() {
     testbed::process::end_foreign(&agent, Duration::ZERO).unwrap();
     assert!(gone_within(&process, LIMIT));
     if !nix::unistd::geteuid().is_root() {
-        println!("skipped: heal: it looks for rules, which takes root");
+        tools::skip_unavailable("`heal` looks for firewall rules, which takes root");
         return;
     }
     let healed = Command::new(env!("CARGO_BIN_EXE_shakedown-agent"))

@@ -4,6 +4,9 @@
 //! are not part of it. `VERDICTS.tsv` there names format, model and verdict of each file. Where it states
 //! no verdict, ours is shown and held against nothing.
 
+#[path = "../../harness/tests/tools/mod.rs"]
+mod tools;
+
 use checker::formats::{self, Options};
 use checker::{Budget, Validity, check_all, checkers_for};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +25,9 @@ fn folder() -> Option<PathBuf> {
     if folder.join("VERDICTS.tsv").is_file() {
         return Some(folder);
     }
-    println!("skipped: no shared data");
+    tools::skip_unavailable(
+        "the shared histories are missing: put them in ../shared/data, or set SHAKEDOWN_SHARED_DATA",
+    );
     None
 }
 
@@ -78,7 +83,7 @@ fn verdicts_of_others_are_ours() {
         }
     }
     for model in missing {
-        println!("skipped: model {model} is not built in");
+        println!("not checked: model {model} is not built in");
     }
     println!("agreed: {agreed:?}");
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -167,7 +172,7 @@ fn small_histories_get_their_answers() {
     };
     for (file, model, expected) in SMALL {
         if !folder.join(file).is_file() {
-            println!("skipped: {file}");
+            tools::skip_unavailable(&format!("the shared history found/{file} is missing"));
             continue;
         }
         let reading = formats::read_path(folder.join(file), Options::default())

@@ -2,6 +2,8 @@
 
 mod hdfs;
 mod servers;
+#[path = "../../harness/tests/tools/mod.rs"]
+mod tools;
 
 use cluster::archive::place::Place;
 use hdfs::Hdfs;
@@ -15,16 +17,6 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// Says that a test is left out; fails where nothing may be missing.
-fn skip(needs: &str) {
-    println!("skipped: it needs {needs}");
-    assert_ne!(
-        std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref(),
-        Ok("all"),
-        "{needs}"
-    );
-}
 
 /// All that it says, if it ends with this code.
 fn run(code: i32, command: &mut Command) -> String {
@@ -374,8 +366,8 @@ fn a_snapshot_that_was_waited_for_comes_back() {
 
 #[test]
 fn the_commands_of_the_manual_work_as_they_stand() {
-    if Command::new("curl").arg("--version").output().is_err() {
-        return skip("curl");
+    if !tools::has(&["curl"]) {
+        return;
     }
     let page = include_str!("../../docs/strata/archive.md");
     let blocks = page

@@ -24,16 +24,6 @@ fn bench(args: &[&str]) -> Result<serde_json::Value, String> {
     Ok(serde_json::from_slice(&output.stdout).unwrap())
 }
 
-fn installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path)
-        .any(|dir: std::path::PathBuf| Path::is_file(&dir.join(program)));
-    if !found {
-        tools::skip(&format!("{program} is not in PATH"));
-    }
-    found
-}
-
 /// The median of a result.
 fn median(document: &serde_json::Value, what: &str) -> f64 {
     let results = document["results"].as_array().unwrap();
@@ -48,7 +38,7 @@ fn puts_are_counted_alone_and_turn_by_turn_with_etcd() {
     let alone = bench(&args).unwrap();
     assert!(median(&alone, "strata puts/s") > 0.0);
     assert_eq!(alone["runs"].as_array().unwrap().len(), 1);
-    if installed("etcd") {
+    if tools::has(&["etcd"]) {
         let both = bench(&[&args[..], &["--against", "etcd", "--repeats", "2"]].concat()).unwrap();
         let order: Vec<_> = both["runs"]
             .as_array()
@@ -80,7 +70,7 @@ fn a_checkpoint_is_measured_between_two_undisturbed_spans() {
         "--repeats",
         "1",
     ];
-    let peer: &[&str] = if installed("redis-server") {
+    let peer: &[&str] = if tools::has(&["redis-server"]) {
         &["--against", "redis"]
     } else {
         &[]
@@ -108,7 +98,7 @@ fn a_restart_ends_with_a_read_of_the_last_key() {
         "--repeats",
         "1",
     ];
-    let peer: &[&str] = if installed("redis-server") {
+    let peer: &[&str] = if tools::has(&["redis-server"]) {
         &["--against", "redis"]
     } else {
         &[]
@@ -122,7 +112,7 @@ fn a_restart_ends_with_a_read_of_the_last_key() {
 
 #[test]
 fn a_killed_leader_is_replaced_and_the_time_is_told() {
-    let peer: &[&str] = if installed("etcd") {
+    let peer: &[&str] = if tools::has(&["etcd"]) {
         &["--against", "etcd"]
     } else {
         &[]

@@ -2,9 +2,10 @@
 
 mod servers;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use servers::{Server, free_address, until};
-use std::process::Command;
 
 fn leads(server: &Server) -> bool {
     let status = server.ask("GET /status", "");
@@ -23,8 +24,7 @@ fn while_a_leader_stops_no_request_at_another_server_fails() {
     }
     let leader = until("a server leads", || servers.iter().position(leads));
     let mut stopping = servers.remove(leader);
-    let pid = stopping.child.id().to_string();
-    assert!(Command::new("kill").arg(pid).status().unwrap().success());
+    kill(Pid::from_raw(stopping.child.id() as i32), Signal::SIGTERM).unwrap();
     let mut after = 0;
     for number in 0.. {
         let body = format!(r#"{{"op":"put","key":"k{number}","value":"v"}}"#);

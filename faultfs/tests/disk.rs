@@ -1,5 +1,8 @@
 //! The disk as programs see it, mounted where nobody else does.
 
+#[path = "../../harness/tests/tools/mod.rs"]
+mod tools;
+
 use faultfs::{Disk, Trouble};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -19,8 +22,7 @@ fn disk(prepare: impl FnOnce(&Path)) -> Option<(TempDir, Disk)> {
         false => Some("only root may mount".into()),
     };
     if let Some(why_not) = why_not {
-        println!("skipped: {why_not}");
-        assert_ne!(std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref(), Ok("all"));
+        tools::skip(&why_not);
         return None;
     }
     unshare(CloneFlags::CLONE_NEWNS).unwrap();
@@ -132,6 +134,9 @@ fn a_power_loss_takes_what_was_not_synced_and_nothing_else() {
 /// The kernel writes such changes when it finds the time.
 #[test]
 fn what_a_program_changed_in_mapped_memory_is_lost_too() {
+    if !tools::has(&["python3"]) {
+        return;
+    }
     let before = |root: &Path| fs::write(root.join("mapped"), vec![b'a'; 8192]).unwrap();
     let Some((folder, disk)) = disk(before) else {
         return;

@@ -1,3 +1,6 @@
+#[path = "../../harness/tests/tools/mod.rs"]
+mod tools;
+
 use super::*;
 use crate::{FaultJournal, ProcessJournal};
 use std::fs::OpenOptions;
@@ -121,7 +124,7 @@ fn sleeper_inside() -> Option<(Child, i32)> {
 #[test]
 fn a_process_left_in_a_namespace_of_its_own_is_found_from_outside() {
     let Some((mut outside, inside)) = sleeper_inside() else {
-        println!("skipped: no process-id namespace can be made here");
+        tools::skip_unavailable("`unshare` cannot create a PID namespace here");
         return;
     };
     let namespace = fs::read_link(format!("/proc/{inside}/ns/pid")).unwrap();

@@ -1,6 +1,7 @@
 //! A real HDFS in one Java process: see `Hdfs.java`.
 
 use crate::servers::free_address;
+use crate::tools::{has, skip};
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
@@ -21,10 +22,12 @@ impl Hdfs {
     pub fn start() -> Option<Self> {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
         let jars = here.join("../target/hdfs");
-        if !jars.is_dir() {
-            crate::skip(
-                "Java 17, and Hadoop in target/hdfs (.ci/packages gets it with Maven). strata itself needs neither",
-            );
+        // Running a source file takes the compiler too.
+        if !has(&["java", "javac"]) {
+            return None;
+        }
+        if !fs::read_dir(&jars).is_ok_and(|mut files| files.next().is_some()) {
+            skip("Hadoop is not in target/hdfs: .ci/packages downloads it with Maven");
             return None;
         }
         let dir = tempfile::tempdir().unwrap();

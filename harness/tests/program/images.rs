@@ -1,8 +1,8 @@
 //! Stores from container images, as other people's tools make and serve them.
 
 use crate::runs::turn;
-use crate::systems::{is_installed, store};
-use crate::tools::skip;
+use crate::systems::store;
+use crate::tools::{has, skip};
 use crate::workplace::Workplace;
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -18,13 +18,6 @@ fn sh(place: &Workplace, script: &str) -> String {
         .unwrap();
     assert!(output.status.success(), "{script}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
-}
-
-fn has(programs: &[&str]) -> bool {
-    let missing = programs.iter().find(|program| !is_installed(program));
-    missing
-        .inspect(|program| skip(&format!("{program} is not installed")))
-        .is_none()
 }
 
 /// With `db.yaml`, made of a Compose file for an image of etcd, and a helper that reads what the server writes.

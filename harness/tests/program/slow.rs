@@ -56,10 +56,15 @@ fn slow_answers_are_no_outage_and_a_fault_hits_only_the_helper_that_it_names() {
 
 #[test]
 fn the_shared_folder_loses_power_with_the_last_node() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    if let Some(why) = testbed::disk::unavailable() {
+        return skip(&why);
+    }
     let (_turn, place) = (turn(), Workplace::new());
-    let has_namespaces = place.run(&["doctor"]).1.contains("would use netns");
-    if !is_installed("python3") || !has_namespaces || testbed::disk::unavailable().is_some() {
-        return println!("skipped: python3, namespaces or faulty disks are missing");
+    if !place.run(&["doctor"]).1.contains("would use netns") {
+        return skip("network namespaces are not available");
     }
     let (code, said) = scheduled(&place, &[("power-loss", "n1"), ("power-loss", "all")]);
     assert_eq!(code, 0, "{said}");

@@ -1,6 +1,7 @@
 //! Suites: what ships is sound, and a night survives whatever ends it.
 
 use crate::runs::turn;
+use crate::tools::skip;
 use crate::workplace::Workplace;
 use serde_json::Value;
 use std::fs;
@@ -66,10 +67,23 @@ fn every_shipped_suite_passes_its_own_checks() {
             continue;
         }
         let (code, plan, stderr) = place.run(&["suite", path, "--plan", "--json"]);
+        // Such a suite drops the tests of stores that are not installed, and is refused if none is left.
+        let only_installed = text.contains("\nonly_installed: true");
+        let too_few_stores = format!(
+            "{} needs stores that are not installed, such as etcd and redis-server",
+            file.file_name().unwrap().display()
+        );
+        if only_installed && code == 254 && stderr.contains("tests: there is none") {
+            skip(&too_few_stores);
+            continue;
+        }
         assert_eq!(code, 0, "{path}: {stderr}");
         let plan: Value = serde_json::from_str(&plan).unwrap();
         let tests = plan["tests"].as_array().unwrap();
-        assert!(tests.len() >= 3, "{path}");
+        if tests.len() < 3 {
+            assert!(only_installed, "{path}");
+            skip(&too_few_stores);
+        }
         let seconds: f64 = tests
             .iter()
             .map(|test| {

@@ -4,12 +4,8 @@ use crate::runs::turn;
 use crate::tools::skip;
 use crate::workplace::Workplace;
 use std::path::Path;
-use std::process::Command;
 
-pub fn is_installed(program: &str) -> bool {
-    let found = Command::new(program).arg("--version").output();
-    found.is_ok_and(|output| output.status.success())
-}
+pub use crate::tools::is_installed;
 
 /// The description of a small store in Python.
 pub fn store(name: &str) -> String {

@@ -1,10 +1,10 @@
 //! Tunings, and comparisons in turns.
 
 use crate::runs::turn;
-use crate::tools::skip;
+use crate::tools::has;
 use crate::workplace::Workplace;
 use serde_json::Value;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 /// A store whose start takes 0.2 ms for each entry in its log and 0.3 ms for each key.
@@ -39,8 +39,8 @@ fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
-    if Command::new("python3").arg("--version").output().is_err() {
-        return skip("python3 is not installed");
+    if !has(&["python3"]) {
+        return;
     }
     let _turn = turn();
     let place = Workplace::new();
@@ -88,6 +88,9 @@ fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
 #[test]
 #[ignore = "takes five minutes, and wants the machine for itself"]
 fn planted_effects_are_measured_within_a_fifth() {
+    if !has(&["python3"]) {
+        return;
+    }
     let flags = "tune --nodes 1 --rto 5s --writes 5000 --prefill 1MiB --for 5m --json --system";
     let (code, stdout, stderr) =
         Workplace::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));

@@ -16,7 +16,7 @@ pub fn command_line() -> Option<Vec<&'static str>> {
         version.status().is_ok_and(|status| status.success())
     };
     let Some(name) = BROWSERS.iter().find(starts) else {
-        skip(&format!("no browser of {BROWSERS:?}"));
+        skip(&format!("no browser is installed: {}", BROWSERS.join(", ")));
         return None;
     };
     let mut line = vec![

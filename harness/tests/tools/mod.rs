@@ -1,15 +1,64 @@
-//! Programs that tests use where they are installed. `.ci/run` installs them all and sets `SHAKEDOWN_TEST_TOOLS=all`: there
-//! a test that goes without is a failure.
+//! Skips tests whose optional programs are missing. The tests of every crate include this file with `#[path]`.
+//!
+//! Rust's test runner cannot skip a test at run time: a test that returns early counts as passed. So each skip prints
+//! `SKIPPED <test>: <reason>` to the ordinary output of `cargo test`. `.ci/rerun-skipped` reads these lines and runs the
+//! same tests again with the programs installed and `SHAKEDOWN_TEST_TOOLS=all`, which turns a skip into a failure.
 
-// Tests that need no browser include this file too.
-#[allow(dead_code)]
+// Each test program uses only a part of this module.
+#![allow(dead_code)]
+
 pub mod browser;
 
-/// Says that a part of the tests is left out, and why; fails where nothing may be missing.
+use std::io::Write;
+use std::process::Command;
+
+/// Returns whether `program --version` succeeds.
+pub fn is_installed(program: &str) -> bool {
+    let found = Command::new(program).arg("--version").output();
+    found.is_ok_and(|output| output.status.success())
+}
+
+/// Returns whether all `programs` are installed, and [`skip`]s the current test if they are not.
+pub fn has(programs: &[&str]) -> bool {
+    let mut missing = programs.to_vec();
+    missing.retain(|program| !is_installed(program));
+    match missing[..] {
+        [] => {}
+        [program] => skip(&format!("{program} is not installed")),
+        _ => skip(&format!("{} are not installed", missing.join(", "))),
+    }
+    missing.is_empty()
+}
+
+/// Reports that the current test, or a part of it, is skipped. Call it on the test's own thread, which has the test's name.
+///
+/// Panics if `SHAKEDOWN_TEST_TOOLS=all`.
 pub fn skip(reason: &str) {
-    println!("skipped: {reason}");
+    skip_named(&current_test(), reason);
+}
+
+/// Like [`skip`], for a test program with its own `main`. `test` is the filter that selects the skipped tests.
+pub fn skip_named(test: &str, reason: &str) {
     assert!(
         std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref() != Ok("all"),
-        "everything that tests use should be installed here: {reason}"
+        "{test} cannot be skipped with SHAKEDOWN_TEST_TOOLS=all: {reason}"
     );
+    report_skipped(test, reason);
+}
+
+/// Like [`skip`], but never fails. For what `.ci/packages` cannot install: shared data, privileges, kernel features.
+pub fn skip_unavailable(reason: &str) {
+    report_skipped(&current_test(), reason);
+}
+
+/// Prints the line for a skipped test.
+pub fn report_skipped(test: &str, reason: &str) {
+    let reason = Vec::from_iter(reason.split_whitespace()).join(" ");
+    // The test runner captures `println!`, but not this. One write keeps the line whole among those of other tests.
+    let line = format!("SKIPPED {test}: {reason}\n");
+    std::io::stdout().write_all(line.as_bytes()).unwrap();
+}
+
+fn current_test() -> String {
+    std::thread::current().name().unwrap_or("unnamed").into()
 }

@@ -72,6 +72,10 @@ impl Shipped {
 }
 
 #[cfg(test)]
+#[path = "../../../harness/tests/tools/mod.rs"]
+mod tools;
+
+#[cfg(test)]
 mod tests {
     use super::super::{answer::ServerAnswer, description::Settings, status::Words};
     use super::*;
@@ -190,8 +194,7 @@ mod tests {
                 .stdout(Stdio::piped())
                 .spawn();
             let Ok(mut client) = client else {
-                assert_ne!(std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref(), Ok("all"));
-                return println!("skipped: no python3");
+                return tools::skip("python3 is not installed");
             };
             let server = std::thread::spawn(move || nats(&listener, code));
             writeln!(client.stdin.take().unwrap(), "{request}").unwrap();

@@ -9,6 +9,8 @@ mod life;
 mod machines;
 mod programs;
 mod suite;
+#[path = "../../../harness/tests/tools/mod.rs"]
+mod tools;
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -70,12 +72,12 @@ fn all(args: &[String]) -> ExitCode {
     if nix::unistd::geteuid().is_root() {
         users.push(User::ordinary());
     } else {
-        println!("skipped: netns as root: this is an ordinary user");
+        tools::report_skipped("netns::", "as root: this is not the root user");
     }
     for user in users {
         match able(&user) {
             Ok(()) => good &= in_environment("netns", &user, &filters),
-            Err(reason) => println!("skipped: netns as {}: {reason}", user.name),
+            Err(reason) => tools::report_skipped("netns::", &format!("as {}: {reason}", user.name)),
         }
     }
     #[cfg(feature = "ssh")]

@@ -22,7 +22,7 @@ pub fn in_lonely_lab(machines: usize, part: &str) {
 
 fn play_if_possible(machines: usize, part: &str) {
     match obstacle() {
-        Some(reason) => skip(&format!("{part}: {reason}")),
+        Some(reason) => skip(&reason),
         None => play(machines, part, None),
     }
 }
@@ -31,7 +31,7 @@ fn play_if_possible(machines: usize, part: &str) {
 pub fn in_virtual_machines(machines: usize, part: &str) {
     let _alone = alone();
     match obstacle().or_else(no_virtual_machines) {
-        Some(reason) => skip(&format!("{part}: {reason}")),
+        Some(reason) => skip(&reason),
         None => play(machines, part, Some(&image())),
     }
 }

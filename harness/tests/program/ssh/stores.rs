@@ -4,10 +4,13 @@ use super::lab::{self, in_lab, lab};
 use super::{said, shakedown};
 use crate::images;
 use crate::systems::store;
+use crate::tools::has;
 
 #[test]
 fn described_stores_come_to_machines_and_leave_nothing_there() {
-    in_lab(3, "ssh::stores::described_stores");
+    if has(&["python3"]) {
+        in_lab(3, "ssh::stores::described_stores");
+    }
 }
 
 #[test]
