@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::files::at;
 use testbed::remote::protocol::{
-    AgentAnswer, Ask, LINE_MOST, Refusal, Reply, Request, SILENCE_MOST,
+    AgentAnswer, AnyRequest, Ask, LINE_MOST, Refusal, Reply, SILENCE_MOST,
 };
 use testbed::{Error, Result};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -136,24 +136,34 @@ async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
             }
             Ok(_) => {}
         }
-        let request: Request = match serde_json::from_slice(&line) {
+        let request: AnyRequest = match serde_json::from_slice(&line) {
             Ok(request) => request,
             Err(error) => {
                 tracing::warn!(%error, "a request was not understood: the connection ends");
                 return;
             }
         };
-        daemon.hear(connection, matches!(request.ask, Ask::Hello { .. }));
+        let (id, ask) = match &request {
+            AnyRequest::Ask(request) => (request.id, Some(&request.ask)),
+            other => (other.id(), None),
+        };
+        daemon.hear(connection, matches!(ask, Some(Ask::Hello { .. })));
+        let leave = matches!(ask, Some(Ask::Leave));
         let (daemon, to) = (daemon.clone(), to.clone());
         tokio::spawn(async move {
-            let leave = matches!(request.ask, Ask::Leave);
-            let answer = match request.ask {
-                Ask::Controllers => Ok(AgentAnswer::Number(daemon.controllers())),
-                ask => daemon.host.answer(ask).await,
+            let answer = match request {
+                AnyRequest::Ask(request) => match request.ask {
+                    Ask::Controllers => Ok(AgentAnswer::Number(daemon.controllers())),
+                    ask => daemon.host.answer(ask).await,
+                },
+                AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
+                _ => Err(Error::Unsupported(
+                    "the agent does not know this request".into(),
+                )),
             };
             let answer = answer.map_err(Refusal::from);
             let reply = Reply {
-                id: request.id,
+                id,
                 at_ns: facts::clocks().monotonic_ns,
                 answer,
             };

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::process::{self, Spawner, Workplace};
 use testbed::remote::Probes;
-use testbed::remote::disk::AgentDisk;
+use testbed::remote::disk::{AgentDisk, DiskRequest};
 use testbed::remote::protocol::{AgentAnswer, Ask, Links, Peers, READ_MOST, Start};
 use testbed::{Error, Process, Program, Result, Signal, files};
 use tokio::sync::Mutex;
@@ -50,6 +50,11 @@ impl Host {
             links: Mutex::default(),
             started: Mutex::default(),
         })
+    }
+
+    pub async fn disk_request(&self, request: DiskRequest) -> Result<AgentAnswer> {
+        let disk = self.disk.clone();
+        blocking(move || disk.execute(request).map(AgentAnswer::Disk)).await
     }
 
     pub async fn answer(&self, ask: Ask) -> Result<AgentAnswer> {

@@ -3,24 +3,31 @@
 //!
 //! The file system is mounted over the folder that it serves, so every file is where it was before, and stays there
 //! afterwards. Writes go to the folder's files at once. What a loss of power would take is the content since the last sync
-//! of each file; names (files that were made, renamed and removed, and the length of those that were cut) are taken for
-//! durable at once.
+//! or writeback of each file, and what a failed sync has dropped; names (files that were made, renamed and removed, and the
+//! length of those that were cut) are taken for durable at once.
 //!
 //! | module | what it is |
 //! |---|---|
 //! | `serve` | what is done to files, and the kernel's `requests` for it |
 //! | `tree` | which file is meant |
-//! | `unsynced` | what would be lost of a file |
+//! | `unsynced` | what would be lost of a file; the model of writeback and of failed syncs |
+//! | `process` | which process received an error, and whether it has exited |
+//! | `reserved` | space that `fallocate` has reserved |
+//! | `activity` | whether a store writes its data through the disk |
 //! | `corrupt` | bits turned over, and back |
 //!
 //! The mount ends with the process, but a dead one stays in the mount table: mount only where that goes with the process,
 //! in a mount namespace of its own.
 
+mod activity;
 mod corrupt;
+mod process;
+mod reserved;
 mod serve;
 mod tree;
 mod unsynced;
 
+pub use activity::Activity;
 pub use corrupt::Flip;
 pub use unsynced::Tear;
 
@@ -36,6 +43,9 @@ use std::time::{Duration, Instant};
 /// Requests that wait for the machine's own disk don't hold up others.
 const THREADS: usize = 4;
 
+/// How long a file stays dirty at most with Linux's defaults: `vm.dirty_expire_centisecs` plus `vm.dirty_writeback_centisecs`.
+const WRITEBACK_DELAY: Duration = Duration::from_secs(30 + 5);
+
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {what}: {source}", .folder.display())]
 pub struct Error {
@@ -49,9 +59,9 @@ pub struct Error {
 pub enum Trouble {
     #[default]
     None,
-    /// No file can be made or become longer.
+    /// No file can be made, or grow beyond the space that was reserved for it.
     Full,
-    /// Reads and syncs fail.
+    /// Reads and syncs fail. A failed sync drops the data that it was to write.
     Errors,
     /// Reads and syncs take so much longer, or until the trouble is over.
     Slow(Duration),
@@ -107,6 +117,23 @@ impl Disk {
     /// How many requests have met the trouble since it was set.
     pub fn met(&self) -> u64 {
         self.served.met()
+    }
+
+    /// Sets how long a file may stay dirty before it is written back without a sync. The default is 35 s.
+    pub fn set_writeback_delay(&self, delay: Duration) {
+        self.served.set_writeback_delay(delay);
+    }
+
+    /// Makes everything written so far durable, as if the store had been installed long ago.
+    pub fn finish_setup(&self) {
+        // This also makes the kernel hand over changes to mapped memory.
+        self.forget_cached();
+        self.served.finish_setup();
+    }
+
+    /// Returns how much data has been written through the disk.
+    pub fn activity(&self) -> Activity {
+        self.served.activity()
     }
 
     /// Writes a file that has no name, and syncs it: how long that took, or what went wrong.

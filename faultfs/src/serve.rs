@@ -4,14 +4,16 @@ mod requests;
 
 pub use requests::Server;
 
-use crate::tree::{Content, Tree};
-use crate::{Tear, Trouble};
+use crate::activity::{Activity, Role};
+use crate::process::Process;
+use crate::tree::{Content, FileState, Tree};
+use crate::{Tear, Trouble, WRITEBACK_DELAY};
 use fuser::{
     FileAttr, FileHandle, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, RenameFlags, TimeOrNow,
 };
 use nix::fcntl::{AT_FDCWD, FallocateFlags, RenameFlags as Flags, fallocate, renameat2};
 use nix::libc;
-use parking_lot::{Condvar, Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, FileTimes, Metadata, OpenOptions, Permissions};
@@ -39,6 +41,8 @@ pub struct Served {
     trouble_changed: Condvar,
     met: AtomicU64,
     ignores_writes: AtomicBool,
+    writeback_delay: Mutex<Duration>,
+    activity: Mutex<Activity>,
 }
 
 /// A path that leads to the same file for as long as this is kept.
@@ -81,6 +85,8 @@ impl Served {
             trouble_changed: Condvar::new(),
             met: AtomicU64::new(0),
             ignores_writes: AtomicBool::new(false),
+            writeback_delay: Mutex::new(WRITEBACK_DELAY),
+            activity: Mutex::default(),
         })
     }
 
@@ -111,6 +117,33 @@ impl Served {
         self.ignores_writes.store(ignores, Ordering::Relaxed);
     }
 
+    pub fn set_writeback_delay(&self, delay: Duration) {
+        *self.writeback_delay.lock() = delay;
+    }
+
+    pub fn activity(&self) -> Activity {
+        self.activity.lock().clone()
+    }
+
+    /// Writes every file back, and counts later writes separately.
+    pub fn finish_setup(&self) {
+        for number in self.files() {
+            let content = self.tree.lock().content(number);
+            if let Some(content) = content {
+                content.lock().unsynced.write_back();
+            }
+        }
+        self.activity.lock().finish_setup();
+    }
+
+    /// Locks the state of a file, after any writeback that has become due.
+    fn state<'c>(&self, content: &'c Content) -> MutexGuard<'c, FileState> {
+        let mut state = content.lock();
+        let delay = *self.writeback_delay.lock();
+        state.unsynced.write_back_after(delay);
+        state
+    }
+
     /// Bytes that were lost, and that survived.
     pub fn lose_unsynced(&self, tear: Option<Tear>) -> io::Result<(u64, u64)> {
         let (mut lost, mut kept) = (0, 0);
@@ -119,7 +152,7 @@ impl Served {
             let (Ok(path), Some(content)) = (self.path(number), content) else {
                 continue;
             };
-            let mut content = content.lock();
+            let content = &mut self.state(&content).unsynced;
             if !content.is_synced() {
                 let file = writable(path)?;
                 let of_file = match tear {
@@ -183,6 +216,7 @@ impl Served {
 
     fn opened(&self, number: u64, file: File) -> io::Result<Arc<OpenFile>> {
         let content = self.tree.lock().content(number).ok_or_else(gone)?;
+        self.state(&content).unsynced.forgive_exited(&file)?;
         Ok(Arc::new(OpenFile {
             number,
             file,
@@ -282,24 +316,49 @@ impl Served {
     }
 
     fn write(&self, handle: FileHandle, offset: u64, data: &[u8]) -> io::Result<()> {
+        let open = self.handle(handle)?;
+        let (file, mut state) = (&open.file, self.state(&open.content));
         if self.ignores_writes.load(Ordering::Relaxed) {
+            self.record_write(open.number, &mut state, data);
             return Ok(());
         }
-        let OpenFile { file, content, .. } = &*self.handle(handle)?;
-        let mut content = content.lock();
-        let end = offset + data.len() as u64;
-        if end > file.metadata()?.len() {
+        let (len, bytes) = (file.metadata()?.len(), data.len() as u64);
+        if !state.reserved.covers(offset.max(len)..offset + bytes) {
             self.room()?;
         }
-        content.before_write(file, offset, data.len() as u64)?;
+        self.record_write(open.number, &mut state, data);
+        state.unsynced.before_write(file, offset, bytes)?;
         file.write_all_at(data, offset)
     }
 
-    /// What is written while this waits for the machine's disk is not synced by it.
-    fn sync(&self, handle: FileHandle, data_only: bool) -> io::Result<Duration> {
-        let longer = self.access()?;
+    fn record_write(&self, number: u64, state: &mut FileState, data: &[u8]) {
+        let role = state.role.get_or_insert_with(|| {
+            let path = self.tree.lock().path(number);
+            let role = Role::new(path.as_deref(), data);
+            if let Some(path) = path.filter(|_| role != Role::Data) {
+                self.activity.lock().record_ignored(&path);
+            }
+            role
+        });
+        self.activity.lock().record_write(role, data);
+    }
+
+    /// Syncs a file for the thread `caller`. What is written while this waits for the machine's disk is not synced by it.
+    fn sync(&self, handle: FileHandle, data_only: bool, caller: u32) -> io::Result<Duration> {
         let OpenFile { file, content, .. } = &*self.handle(handle)?;
-        content.lock().synced();
+        let mut state = self.state(content);
+        if let Some(role) = &mut state.role {
+            self.activity.lock().count_as_data(role);
+        }
+        state.unsynced.forgive_exited(file)?;
+        let longer = self.access().inspect_err(|_| {
+            // The data stays dirty if a retry by the caller could not be recognized.
+            if let Some(caller) = Process::of_thread(caller) {
+                state.unsynced.sync_failed(caller);
+            }
+        })?;
+        state.unsynced.sync_succeeded(|| Process::of_thread(caller));
+        drop(state);
         match data_only {
             true => file.sync_data()?,
             false => file.sync_all()?,
@@ -312,11 +371,14 @@ impl Served {
             Some(handle) => self.handle(handle)?,
             None => self.opened(number, writable(self.path(number)?)?)?,
         };
-        let mut content = content.lock();
-        if bytes > file.metadata()?.len() {
+        let mut state = self.state(content);
+        let len = file.metadata()?.len();
+        if bytes <= len {
+            state.reserved.truncate(bytes);
+        } else if !state.reserved.covers(len..bytes) {
             self.room()?;
         }
-        content.before_resize(file, bytes)?;
+        state.unsynced.before_resize(file, bytes)?;
         file.set_len(bytes)
     }
 
@@ -326,11 +388,15 @@ impl Served {
             // Programs do it by hand then.
             return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
         }
-        self.room()?;
         let OpenFile { file, content, .. } = &*self.handle(handle)?;
-        let mut content = content.lock();
-        content.before_write(file, offset, 0)?;
-        Ok(fallocate(file, mode, offset as i64, bytes as i64)?)
+        let mut state = self.state(content);
+        if !state.reserved.covers(offset..offset + bytes) {
+            self.room()?;
+        }
+        state.unsynced.before_write(file, offset, 0)?;
+        fallocate(file, mode, offset as i64, bytes as i64)?;
+        state.reserved.add(offset..offset + bytes);
+        Ok(())
     }
 
     fn list(&self, folder: INodeNo) -> io::Result<FileHandle> {

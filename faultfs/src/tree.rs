@@ -1,5 +1,7 @@
 //! Which file the kernel means: it knows each by a number of ours, and we know where that file is now.
 
+use crate::activity::Role;
+use crate::reserved::Reserved;
 use crate::unsynced::Unsynced;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -11,7 +13,16 @@ use std::sync::Arc;
 pub const ROOT: u64 = 1;
 
 /// What a file's writes and syncs are noted in; it stays the same when the file is renamed.
-pub type Content = Arc<Mutex<Unsynced>>;
+pub type Content = Arc<Mutex<FileState>>;
+
+/// What the simulated disk knows about a file beyond what the backing file holds.
+#[derive(Default)]
+pub struct FileState {
+    pub unsynced: Unsynced,
+    pub reserved: Reserved,
+    /// Known from the first write on.
+    pub role: Option<Role>,
+}
 
 pub struct Tree {
     files: HashMap<u64, File>,

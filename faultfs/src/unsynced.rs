@@ -1,40 +1,69 @@
-//! What a power loss would take from one file: the content that it had when it was synced last.
+//! How one file on the disk differs from what programs read: the bytes that a power loss would take.
 //!
-//! Writes go to the file at once. Before the first change of a page that was there at the last sync, that page is kept
-//! here; a sync forgets them all.
+//! Writes go to the backing file at once, which therefore plays the part of the page cache. Each range that differs from the
+//! disk is an [`Extent`], which keeps the bytes that the disk still holds there.
+//!
+//! # Failed syncs
+//!
+//! When writeback fails, ext4 and xfs mark the pages clean. They stay readable, and the next sync succeeds without writing them
+//! (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). The model follows that, with two choices:
+//!
+//! - Only writing the same *bytes* again saves them. Linux also saves them if a later write happens to touch their page while
+//!   it is still cached, but a clean page can be evicted at any time, so no program may rely on that.
+//! - If the process that received the error exits instead of carrying on, the bytes are dirty again for its successor. On Linux
+//!   they stay clean until a reboot or an eviction, so a restarted store can build on a log that is not on the disk. Hardly any
+//!   store defends against that, and stopping at the error is the accepted remedy (PostgreSQL's `data_sync_retry`), so it must
+//!   not be reported as a bug.
 
+use crate::process::Process;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::time::{Duration, Instant};
 
-const PAGE: u64 = 4096;
-
-/// See the module. Locked while the file changes.
+/// The changes to one file that have not reached the disk. Locked while the file changes.
 #[derive(Default)]
-pub struct Unsynced(Option<Before>);
-
-/// The file as it would be after a power loss.
-struct Before {
-    bytes: u64,
-    pages: BTreeMap<u64, Vec<u8>>,
+pub struct Unsynced {
+    /// Present if the file has changed since it was last written back.
+    pending: Option<Pending>,
+    /// Disjoint, by their first offset.
+    extents: BTreeMap<u64, Extent>,
 }
 
-impl Before {
-    /// What stood in the place of these bytes, which lie in one page: zeros beyond the end.
-    fn piece(&self, from: u64, now: &[u8]) -> Vec<u8> {
-        let mut old = match self.pages.get(&(from / PAGE)) {
-            Some(page) => page
-                .get((from % PAGE) as usize..)
-                .unwrap_or_default()
-                .to_vec(),
-            None => now.to_vec(),
-        };
-        old.truncate(self.bytes.saturating_sub(from) as usize);
-        old.resize(now.len(), 0);
-        old
+struct Pending {
+    since: Instant,
+    /// Length of the file on the disk.
+    disk_len: u64,
+}
+
+/// A range of the file whose current content is not on the disk.
+struct Extent {
+    len: u64,
+    /// What the disk holds in this range. The rest of the range, if this is shorter, holds zeros.
+    on_disk: Vec<u8>,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    /// The next sync or writeback saves it.
+    Dirty,
+    /// A sync by this process failed. Nothing saves it while the process lives.
+    Failed(Process),
+    /// That process went on to sync the file successfully. Only writing it again saves it.
+    Dropped,
+}
+
+impl Extent {
+    /// Returns what the disk holds in `len` bytes, starting `skip` bytes into the extent.
+    fn disk_bytes(&self, skip: u64, len: u64) -> Vec<u8> {
+        let rest = self.on_disk.get(skip as usize..).unwrap_or_default();
+        let mut bytes = rest[..rest.len().min(len as usize)].to_vec();
+        bytes.resize(len as usize, 0);
+        bytes
     }
 }
 
@@ -51,15 +80,27 @@ pub struct Tear {
 impl Unsynced {
     /// To be called before so many bytes are written there.
     pub fn before_write(&mut self, file: &File, offset: u64, bytes: u64) -> io::Result<()> {
-        let before = self.since_now(file)?;
-        let end = (offset + bytes).min(before.bytes);
-        for page in offset / PAGE..end.div_ceil(PAGE) {
-            if let std::collections::btree_map::Entry::Vacant(free) = before.pages.entry(page) {
-                let from = page * PAGE;
-                let mut content = vec![0; PAGE.min(before.bytes - from) as usize];
-                file.read_exact_at(&mut content, from)?;
-                free.insert(content);
-            }
+        let disk_len = self.pending(file)?.disk_len;
+        let (mut at, end) = (offset, offset + bytes);
+        while at < end {
+            at = match self.extent_at(at) {
+                Some((start, extent)) if extent.state == State::Dirty => start + extent.len,
+                Some(_) => {
+                    self.split(at);
+                    self.split(end);
+                    let extent = self.extents.get_mut(&at).expect("it was split here");
+                    extent.state = State::Dirty;
+                    at + extent.len
+                }
+                None => {
+                    let next = self.extents.range(at..end).next();
+                    let gap_end = next.map_or(end, |(start, _)| *start);
+                    let mut on_disk = vec![0; gap_end.min(disk_len).saturating_sub(at) as usize];
+                    file.read_exact_at(&mut on_disk, at)?;
+                    self.add_dirty(at, gap_end - at, on_disk);
+                    gap_end
+                }
+            };
         }
         Ok(())
     }
@@ -67,39 +108,76 @@ impl Unsynced {
     /// To be called before the file gets this length. Making it shorter is a change of the folder, as a removal is, and
     /// stays; what makes it longer does not.
     pub fn before_resize(&mut self, file: &File, bytes: u64) -> io::Result<()> {
-        let before = self.since_now(file)?;
-        before.bytes = before.bytes.min(bytes);
-        before.pages.retain(|page, _| page * PAGE < bytes);
-        if let Some(mut last) = before.pages.last_entry() {
-            let room = (bytes - last.key() * PAGE).min(PAGE) as usize;
-            last.get_mut().truncate(room);
+        let pending = self.pending(file)?;
+        pending.disk_len = pending.disk_len.min(bytes);
+        self.split(bytes);
+        self.extents.split_off(&bytes);
+        Ok(())
+    }
+
+    /// Saves all dirty data, and the file's length.
+    pub fn write_back(&mut self) {
+        self.pending = None;
+        self.extents
+            .retain(|_, extent| extent.state != State::Dirty);
+    }
+
+    /// Writes the file back if it has been dirty for `delay`. As in Linux, the oldest change decides for the whole file.
+    ///
+    /// Calling this before every change and before a power loss has the same effect as a timer.
+    pub fn write_back_after(&mut self, delay: Duration) {
+        if (self.pending.as_ref()).is_some_and(|pending| pending.since.elapsed() >= delay) {
+            self.write_back();
+        }
+    }
+
+    /// Records a successful sync. `caller` is only asked for if an earlier sync has failed.
+    pub fn sync_succeeded(&mut self, caller: impl FnOnce() -> Option<Process>) {
+        self.write_back();
+        if !self.extents.is_empty()
+            && let Some(caller) = caller()
+        {
+            self.change_state(State::Failed(caller), State::Dropped);
+        }
+    }
+
+    /// Records that `caller` received an error from a sync.
+    pub fn sync_failed(&mut self, caller: Process) {
+        self.change_state(State::Dirty, State::Failed(caller));
+    }
+
+    /// Makes data dirty again whose sync failed in a process that has exited since.
+    pub fn forgive_exited(&mut self, file: &File) -> io::Result<()> {
+        let mut callers = Vec::new();
+        for extent in self.extents.values() {
+            if let State::Failed(caller) = extent.state
+                && !callers.contains(&caller)
+            {
+                callers.push(caller);
+            }
+        }
+        for caller in callers.into_iter().filter(|caller| caller.has_exited()) {
+            self.pending(file)?;
+            self.change_state(State::Failed(caller), State::Dirty);
         }
         Ok(())
     }
 
-    fn since_now(&mut self, file: &File) -> io::Result<&mut Before> {
-        if self.0.is_none() {
-            self.0 = Some(Before {
-                bytes: file.metadata()?.len(),
-                pages: BTreeMap::new(),
-            });
-        }
-        self.0.as_mut().ok_or_else(|| io::ErrorKind::Other.into())
-    }
-
-    pub fn synced(&mut self) {
-        self.0 = None;
-    }
-
     pub fn is_synced(&self) -> bool {
-        self.0.is_none()
+        self.pending.is_none() && self.extents.is_empty()
     }
 
     /// Undoes some of the pieces that have changed. Returns the bytes of those, and of the others.
     pub fn tear(&mut self, file: &File, tear: Tear) -> io::Result<(u64, u64)> {
-        let Some(before) = self.0.take() else {
-            return Ok((0, 0));
-        };
+        let disk_len = self.pending(file)?.disk_len;
+        let (mut lost, mut kept) = (0, 0);
+        // Data whose sync failed is not on its way to the disk, so no part of it survives.
+        for (start, extent) in &self.extents {
+            if extent.state != State::Dirty {
+                file.write_all_at(&extent.disk_bytes(0, extent.len), *start)?;
+                lost += extent.len;
+            }
+        }
         let bytes = file.metadata()?.len();
         let read = |from: u64| {
             let mut now = vec![0; tear.piece.min(bytes - from) as usize];
@@ -107,16 +185,16 @@ impl Unsynced {
         };
         let mut changed = Vec::new();
         for from in (0..bytes).step_by(tear.piece as usize) {
-            if from + tear.piece > before.bytes || before.pages.contains_key(&(from / PAGE)) {
+            if self.overlapping(from, from + tear.piece).next().is_some() {
                 let now = read(from)?;
-                if before.piece(from, &now) != now {
+                if self.disk_piece(from, &now) != now {
                     changed.push(from);
                 }
             }
         }
         let mut random = Pcg64::seed_from_u64(tear.seed);
         let first_lost = random.random_range(0..changed.len().max(1));
-        let (mut lost, mut kept, mut length) = (0, 0, before.bytes);
+        let mut length = disk_len;
         for (place, from) in changed.into_iter().enumerate() {
             let now = read(from)?;
             let survives = match tear.reorders {
@@ -128,26 +206,105 @@ impl Unsynced {
                 length = length.max(from + now.len() as u64);
             } else {
                 lost += now.len() as u64;
-                file.write_all_at(&before.piece(from, &now), from)?;
+                file.write_all_at(&self.disk_piece(from, &now), from)?;
             }
         }
         file.set_len(length)?;
+        *self = Self::default();
         Ok((lost, kept))
     }
 
-    /// Gives the file the content that it had when it was synced last. Returns how many bytes were written since.
+    /// Gives the file the content that the disk holds. Returns how many bytes were lost.
     pub fn undo(&mut self, file: &File) -> io::Result<u64> {
-        let Some(before) = self.0.take() else {
-            return Ok(0);
-        };
-        let grown = file.metadata()?.len().saturating_sub(before.bytes);
-        file.set_len(before.bytes)?;
-        let mut lost = grown;
-        for (page, content) in &before.pages {
-            file.write_all_at(content, page * PAGE)?;
-            lost += content.len() as u64;
+        let disk_len = self.pending(file)?.disk_len;
+        let mut lost = file.metadata()?.len().saturating_sub(disk_len);
+        file.set_len(disk_len)?;
+        for (start, extent) in self.extents.range(..disk_len) {
+            let len = extent.len.min(disk_len - start);
+            file.write_all_at(&extent.disk_bytes(0, len), *start)?;
+            lost += len;
         }
+        *self = Self::default();
         Ok(lost)
+    }
+
+    /// Marks the file as changed, unless it is already.
+    fn pending(&mut self, file: &File) -> io::Result<&mut Pending> {
+        let pending = match self.pending.take() {
+            Some(pending) => pending,
+            None => Pending {
+                since: Instant::now(),
+                disk_len: file.metadata()?.len(),
+            },
+        };
+        Ok(self.pending.insert(pending))
+    }
+
+    fn change_state(&mut self, from: State, to: State) {
+        for extent in self.extents.values_mut() {
+            if extent.state == from {
+                extent.state = to;
+            }
+        }
+    }
+
+    /// Returns the extents that overlap `from..to`, last first.
+    fn overlapping(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &Extent)> {
+        let before = self.extents.range(..to).rev();
+        before
+            .map(|(start, extent)| (*start, extent))
+            .take_while(move |(start, extent)| start + extent.len > from)
+    }
+
+    fn extent_at(&self, offset: u64) -> Option<(u64, &Extent)> {
+        self.overlapping(offset, offset + 1).next()
+    }
+
+    /// Splits the extent that spans `offset`, if there is one.
+    fn split(&mut self, offset: u64) {
+        if let Some((start, extent)) = self.extents.range_mut(..offset).next_back()
+            && start + extent.len > offset
+        {
+            let head_len = offset - start;
+            let cut = extent.on_disk.len().min(head_len as usize);
+            let tail = Extent {
+                len: extent.len - head_len,
+                on_disk: extent.on_disk.split_off(cut),
+                state: extent.state,
+            };
+            extent.len = head_len;
+            self.extents.insert(offset, tail);
+        }
+    }
+
+    /// Adds a range that no extent covers. Sequential writes extend one extent, so appends need no memory.
+    fn add_dirty(&mut self, offset: u64, len: u64, on_disk: Vec<u8>) {
+        if let Some((start, previous)) = self.extents.range_mut(..offset).next_back()
+            && start + previous.len == offset
+            && previous.state == State::Dirty
+            && (on_disk.is_empty() || previous.on_disk.len() as u64 == previous.len)
+        {
+            previous.len += len;
+            previous.on_disk.extend(on_disk);
+        } else {
+            let extent = Extent {
+                len,
+                on_disk,
+                state: State::Dirty,
+            };
+            self.extents.insert(offset, extent);
+        }
+    }
+
+    /// Returns what the disk holds where the file, from offset `from` on, holds `now`.
+    fn disk_piece(&self, from: u64, now: &[u8]) -> Vec<u8> {
+        let (mut piece, to) = (now.to_vec(), from + now.len() as u64);
+        for (start, extent) in self.overlapping(from, to) {
+            let (first, end) = (start.max(from), (start + extent.len).min(to));
+            piece[(first - from) as usize..(end - from) as usize]
+                .copy_from_slice(&extent.disk_bytes(first - start, end - first));
+        }
+        piece
     }
 }
 
@@ -197,45 +354,53 @@ mod tests {
         }
     }
 
-    /// Some writes, resizes and syncs, with the content that must come back.
+    /// Compares random writes, resizes, syncs and failed syncs with a model that tracks every byte.
     #[test]
-    fn a_file_is_again_what_it_was_when_it_was_synced() {
+    fn a_power_loss_leaves_exactly_the_bytes_that_a_sync_saved() {
+        let caller = Process::of_thread(std::process::id()).unwrap();
         for seed in 0..200 {
             let mut random = Pcg64::seed_from_u64(seed);
             let file = tempfile::tempfile().unwrap();
             let mut unsynced = Unsynced::default();
-            // What is in the file, and what has to be in it after a power loss.
-            let (mut now, mut kept) = (Vec::new(), Vec::new());
+            // The bytes that the next sync saves, and the content of the disk.
+            let (mut dirty, mut disk) = (Vec::<Option<u8>>::new(), Vec::new());
             for _ in 0..random.random_range(1..40) {
                 match random.random_range(0..8) {
                     0 => {
-                        unsynced.synced();
-                        kept = now.clone();
+                        unsynced.sync_succeeded(|| Some(caller));
+                        disk.resize(dirty.len(), 0);
+                        for (saved, byte) in disk.iter_mut().zip(&mut dirty) {
+                            *saved = byte.take().unwrap_or(*saved);
+                        }
                     }
                     1 => {
-                        let bytes = random.random_range(0..20_000);
+                        unsynced.sync_failed(caller);
+                        dirty.fill(None);
+                    }
+                    2 => {
+                        let bytes = random.random_range(0..2_000);
                         unsynced.before_resize(&file, bytes as u64).unwrap();
                         file.set_len(bytes as u64).unwrap();
-                        now.resize(bytes, 0);
-                        kept.truncate(bytes);
+                        dirty.resize(bytes, None);
+                        disk.truncate(bytes);
                     }
                     _ => {
-                        let offset = random.random_range(0..15_000);
-                        let data = vec![random.random(); random.random_range(1..9_000)];
+                        let offset = random.random_range(0..1_500);
+                        let data = vec![random.random(); random.random_range(1..900)];
                         let end = offset + data.len();
                         unsynced
                             .before_write(&file, offset as u64, data.len() as u64)
                             .unwrap();
                         file.write_all_at(&data, offset as u64).unwrap();
-                        now.resize(now.len().max(end), 0);
-                        now[offset..end].copy_from_slice(&data);
+                        dirty.resize(dirty.len().max(end), None);
+                        dirty[offset..end].fill(Some(data[0]));
                     }
                 }
             }
             unsynced.undo(&file).unwrap();
             let mut found = vec![0; file.metadata().unwrap().len() as usize];
             file.read_exact_at(&mut found, 0).unwrap();
-            assert!(found == kept, "seed {seed}");
+            assert!(found == disk, "seed {seed}");
             assert!(unsynced.is_synced());
         }
     }

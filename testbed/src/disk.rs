@@ -1,12 +1,12 @@
 //! Disks of nodes on which things can go wrong: [`faultfs`] over a node's data.
 
-use crate::{Error, Result};
+use crate::{Environment, Error, Result};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use faultfs::{Flip, Tear, Trouble};
+pub use faultfs::{Activity, Flip, Tear, Trouble};
 
 /// Why nodes have no such disks.
 pub const NO_DISKS: &str = "nodes there have no disks on which things can go wrong; those of netns, ssh and vagrant can have them";
@@ -36,11 +36,28 @@ pub trait Disk: Send + Sync {
     ) -> Result<Vec<Flip>>;
     /// Turns them back where the data is still the same.
     fn repair(&self, flips: &[Flip]) -> Result<()>;
+    /// Makes everything written so far durable, as if the store had been installed long ago.
+    fn finish_setup(&self) -> Result<()> {
+        Ok(())
+    }
+    /// Returns how much data has been written through the disk, or `None` if the disk does not count it.
+    fn activity(&self) -> Result<Option<Activity>> {
+        Ok(None)
+    }
 }
 
 /// Why this machine can't have any; nothing if it can.
 pub fn unavailable() -> Option<String> {
     faultfs::unavailable()
+}
+
+/// Calls [`Disk::finish_setup`] on every faulty disk of an environment. To be called once the cluster is ready.
+pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
+    let of_nodes = environment.nodes().iter().filter_map(|node| node.disk());
+    let disks = Vec::from_iter(of_nodes.chain(environment.shared_disk()));
+    tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.finish_setup()))
+        .await
+        .map_err(|error| Error::Failed(format!("write back the disks: {error}")))?
 }
 
 /// Only in a mount namespace that ends with this process.
@@ -94,5 +111,14 @@ impl Disk for faultfs::Disk {
 
     fn repair(&self, flips: &[Flip]) -> Result<()> {
         Ok(self.repair(flips)?)
+    }
+
+    fn finish_setup(&self) -> Result<()> {
+        self.finish_setup();
+        Ok(())
+    }
+
+    fn activity(&self) -> Result<Option<Activity>> {
+        Ok(Some(self.activity()))
     }
 }

@@ -254,7 +254,7 @@ impl Filesystem for Server {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         _: INodeNo,
         fh: FileHandle,
         offset: u64,
@@ -269,7 +269,7 @@ impl Filesystem for Server {
             self.0.write(fh, offset, data)?;
             match flags.0 & libc::O_DSYNC {
                 0 => Ok(Duration::ZERO),
-                _ => self.0.sync(fh, true),
+                _ => self.0.sync(fh, true, request.pid()),
             }
         };
         match write() {
@@ -296,8 +296,15 @@ impl Filesystem for Server {
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, _: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) {
-        match self.0.sync(fh, datasync) {
+    fn fsync(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        fh: FileHandle,
+        datasync: bool,
+        reply: ReplyEmpty,
+    ) {
+        match self.0.sync(fh, datasync, request.pid()) {
             Ok(longer) => self.later(longer, || reply.ok()),
             Err(error) => reply.error(error.into()),
         }

@@ -176,7 +176,8 @@ async fn deploy(
             processes.started(&servers.start(node.id()).await?)?;
         }
     }
-    Ok(servers::wait_ready(prepared.system.as_ref(), READY, |why| progress.note(why)).await?)
+    servers::wait_ready(prepared.system.as_ref(), READY, |why| progress.note(why)).await?;
+    Ok(testbed::disk::finish_setup(environment.as_ref()).await?)
 }
 
 /// Copies the servers' logs into the run folder, unless they were written there. A log that is missing is worth

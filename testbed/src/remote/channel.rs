@@ -2,8 +2,10 @@
 //! anew when it breaks.
 
 use super::clocks::{Asked, Readings};
+use super::disk::DiskRequest;
 use super::protocol::{
-    AgentAnswer, Ask, Facts, HEARTBEAT, LINE_MOST, Refusal, Reply, Request, SILENCE_MOST, VERSION,
+    AgentAnswer, AnyRequest, Ask, Facts, HEARTBEAT, LINE_MOST, Refusal, Reply, Request,
+    SILENCE_MOST, VERSION,
 };
 use super::{ANSWER, ClockOffset};
 use crate::process::lock;
@@ -163,7 +165,7 @@ impl Channel {
     /// Has something done, and says when it was, on the controller's clock. Otherwise as [`Channel::ask`].
     pub async fn done(&self, ask: Ask, limit: Duration) -> Result<Instant> {
         let asked = Instant::now();
-        match self.reply(ask, limit).await? {
+        match self.reply(Message::Ask(ask), limit).await? {
             (AgentAnswer::Done, at_ns) => {
                 let now = Instant::now();
                 let moment = lock(&self.shared.clocks).moment(at_ns);
@@ -195,16 +197,25 @@ impl Channel {
     /// Asks and waits for the answer, so long at the most while there is a connection. One that breaks is waited for, so
     /// long from its loss: what is asked can all be asked twice, and does the same.
     pub async fn ask(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
-        Ok(self.reply(ask, limit).await?.0)
+        Ok(self.reply(Message::Ask(ask), limit).await?.0)
+    }
+
+    /// Sends a request to the node's disk, as [`Channel::ask`] does.
+    pub(super) async fn ask_disk(
+        &self,
+        request: DiskRequest,
+        limit: Duration,
+    ) -> Result<AgentAnswer> {
+        Ok(self.reply(Message::Disk(request), limit).await?.0)
     }
 
     /// The answer, and when it was given on the machine's monotonic clock.
-    async fn reply(&self, ask: Ask, limit: Duration) -> Result<(AgentAnswer, u64)> {
+    async fn reply(&self, ask: Message, limit: Duration) -> Result<(AgentAnswer, u64)> {
         let latest = Instant::now() + limit + RETURN;
         for attempt in 0.. {
             let began = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
-                && !matches!(ask, Ask::Leave)
+                && !matches!(ask, Message::Ask(Ask::Leave))
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
@@ -247,7 +258,7 @@ impl Channel {
 
     /// Asks only if there is a connection that answers at once.
     pub async fn glance(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
-        match tokio::time::timeout(limit, self.once(&ask)).await {
+        match tokio::time::timeout(limit, self.once(&Message::Ask(ask))).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.silence())),
         }
@@ -295,7 +306,7 @@ impl Channel {
     }
 
     /// `None` if the connection broke before the reply came.
-    async fn once(&self, ask: &Ask) -> Option<Reply> {
+    async fn once(&self, ask: &Message) -> Option<Reply> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, replied) = oneshot::channel();
         let mut out = self.shared.out.subscribe();
@@ -333,10 +344,17 @@ impl Drop for Channel {
     }
 }
 
-impl Ask {
+/// A request before it has a number.
+#[derive(Clone)]
+enum Message {
+    Ask(Ask),
+    Disk(DiskRequest),
+}
+
+impl Message {
     /// Whether it ends a process, as a rule.
     fn ends(&self) -> bool {
-        let Ask::Signal { signal, .. } = self else {
+        let Self::Ask(Ask::Signal { signal, .. }) = self else {
             return false;
         };
         matches!(signal, Signal::Kill | Signal::Terminate)
@@ -456,7 +474,7 @@ async fn first_answer(
     shared: &Shared,
     limit: Duration,
 ) -> std::result::Result<AgentAnswer, String> {
-    let line = request_line(0, ask).ok_or("the request is none")?;
+    let line = request_line(0, &Message::Ask(ask.clone())).ok_or("the request is none")?;
     // What has ended has said why, and that is read.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;
@@ -519,10 +537,10 @@ async fn send(to: &mut (impl AsyncWrite + Unpin), line: &[u8]) -> std::io::Resul
     to.flush().await
 }
 
-fn request_line(id: u64, ask: &Ask) -> Option<Vec<u8>> {
-    let request = Request {
-        id,
-        ask: ask.clone(),
+fn request_line(id: u64, message: &Message) -> Option<Vec<u8>> {
+    let request = match message.clone() {
+        Message::Ask(ask) => AnyRequest::Ask(Request { id, ask }),
+        Message::Disk(disk) => AnyRequest::Disk { id, disk },
     };
     let mut line = serde_json::to_vec(&request).ok()?;
     line.push(b'\n');

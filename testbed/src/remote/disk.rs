@@ -2,7 +2,7 @@
 
 use super::channel::{Channel, ask_for};
 use super::protocol::{AgentAnswer, Ask};
-use crate::disk::{Disk, Flip, Tear, Trouble};
+use crate::disk::{Activity, Disk, Flip, Tear, Trouble};
 use crate::process::lock;
 use crate::{Error, Result, files};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -38,6 +38,20 @@ pub enum Order {
         files: BTreeSet<PathBuf>,
     },
     Repair(Vec<Flip>),
+}
+
+/// A call of a method of [`Disk`] that [`Order`] lacks. Repeating it after a lost reply is harmless.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DiskRequest {
+    folder: PathBuf,
+    method: Method,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Method {
+    FinishSetup,
+    Activity,
 }
 
 /// The agent's end.
@@ -102,6 +116,15 @@ impl AgentDisk {
         };
         answers.insert(key, answer.clone());
         Ok(answer)
+    }
+
+    /// Mounts the disk if necessary, and executes the request. Blocks.
+    pub fn execute(&self, request: DiskRequest) -> Result<Json> {
+        let disk = self.mounted(request.folder)?;
+        Ok(match request.method {
+            Method::FinishSetup => json!(disk.finish_setup()?),
+            Method::Activity => json!(disk.activity()?),
+        })
     }
 
     fn mounted(&self, folder: PathBuf) -> Result<Arc<dyn Disk>> {
@@ -174,6 +197,16 @@ impl RemoteDisk {
         let answer = tokio::task::block_in_place(|| self.runtime.block_on(self.ask(order)))?;
         serde_json::from_value(answer).map_err(|_| self.channel.astray())
     }
+
+    fn call<T: DeserializeOwned>(&self, method: Method) -> Result<T> {
+        let folder = self.folder.clone();
+        let response = self.channel.ask_disk(DiskRequest { folder, method }, LIMIT);
+        match tokio::task::block_in_place(|| self.runtime.block_on(response))? {
+            AgentAnswer::Disk(value) => serde_json::from_value(value).ok(),
+            _ => None,
+        }
+        .ok_or_else(|| self.channel.astray())
+    }
 }
 
 impl Disk for RemoteDisk {
@@ -220,5 +253,13 @@ impl Disk for RemoteDisk {
 
     fn repair(&self, flips: &[Flip]) -> Result<()> {
         self.order(Order::Repair(flips.to_vec()))
+    }
+
+    fn finish_setup(&self) -> Result<()> {
+        self.call(Method::FinishSetup)
+    }
+
+    fn activity(&self) -> Result<Option<Activity>> {
+        self.call(Method::Activity)
     }
 }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Both sides have the same, or the agent is one of another build.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 
 /// A controller says something so often, and the agent answers: who is silent for some times as long is gone, whatever
 /// becomes of the connection.
@@ -28,6 +28,28 @@ pub const READ_MOST: u64 = 512 << 10;
 pub struct Request {
     pub id: u64,
     pub ask: Ask,
+}
+
+/// Any line that a controller sends. [`Ask`] is exhaustive and released, so new kinds of request are added here.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+#[non_exhaustive]
+pub enum AnyRequest {
+    Ask(Request),
+    /// Answered with [`AgentAnswer::Disk`].
+    Disk {
+        id: u64,
+        disk: super::disk::DiskRequest,
+    },
+}
+
+impl AnyRequest {
+    /// Returns the number that the reply must carry.
+    pub fn id(&self) -> u64 {
+        match self {
+            Self::Ask(Request { id, .. }) | Self::Disk { id, .. } => *id,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -1,0 +1,37 @@
+//! Identifies the process behind a request, so that a retry can be told from a restart.
+
+use std::fs;
+
+/// A process. The start time distinguishes it from a later one with the same id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Process {
+    pid: u32,
+    start_ticks: u64,
+}
+
+impl Process {
+    /// Returns the process that a thread belongs to, or `None` if `/proc` does not show it. FUSE requests name the thread.
+    pub fn of_thread(thread: u32) -> Option<Self> {
+        let status = fs::read(format!("/proc/{thread}/status")).ok()?;
+        let status = String::from_utf8_lossy(&status);
+        let pid = status.lines().find_map(|line| line.strip_prefix("Tgid:"))?;
+        Self::running(pid.trim().parse().ok()?)
+    }
+
+    pub fn has_exited(self) -> bool {
+        Self::running(self.pid) != Some(self)
+    }
+
+    /// Returns the process with this id, unless it is a zombie.
+    fn running(pid: u32) -> Option<Self> {
+        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        // The command name, field 2 in proc_pid_stat(5), may contain spaces and parentheses.
+        let fields = Vec::from_iter(stat.rsplit_once(')')?.1.split_whitespace());
+        let field = |number: usize| fields.get(number - 3).copied();
+        let (state, threads, start_ticks) = (field(3)?, field(20)?, field(22)?.parse().ok()?);
+        // The main thread is also a zombie if it exits before the others.
+        let is_zombie = matches!(state, "Z" | "X") && matches!(threads, "0" | "1");
+        (!is_zombie).then_some(Self { pid, start_ticks })
+    }
+}
