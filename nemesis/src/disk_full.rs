@@ -8,7 +8,7 @@ use testbed::disk::Trouble;
 
 pub static DEFINITION: Definition = definition(
     "disk-full",
-    "disks of servers are full: no file can be made or become longer",
+    "disks of servers are full: no file can be made or grow beyond the space reserved for it",
     |_| servers_end(FaultColor::Amber),
     |_| DiskTrouble::create(Kind::DiskFull, Trouble::Full),
 );

@@ -1,7 +1,10 @@
 //! Disks of servers that are full, fail, are slow or hang: what these have in common.
 //!
 //! Proof: a file that is written and synced there meets the same. Afterwards that works again. Servers may end of it, or
-//! never answer again; they are started anew when the disk is well.
+//! never answer again; they are started anew when the disk is well, unless a power loss keeps them down (`holds`).
+
+pub(crate) mod holds;
+pub(crate) mod usage;
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::kill::restart;
@@ -52,6 +55,8 @@ pub(crate) struct DiskTrouble {
     hit: Servers,
     /// Requests that met the trouble. A disk forgets them when it is well, and healing may take several tries.
     met: BTreeMap<NodeId, u64>,
+    /// Nodes whose servers the power loss on them will restart.
+    left_down: Vec<NodeId>,
 }
 
 impl DiskTrouble {
@@ -61,6 +66,7 @@ impl DiskTrouble {
             trouble,
             hit: Servers::default(),
             met: BTreeMap::new(),
+            left_down: Vec::new(),
         })
     }
 }
@@ -140,6 +146,9 @@ impl Nemesis for DiskTrouble {
         self.hit = Servers::of(ctx, &aim.nodes)?;
         let disks = aim.nodes.iter().map(|node| of(ctx, node));
         let disks = disks.collect::<Result<Vec<_>>>()?;
+        for server in self.hit.iter() {
+            ctx.impairments.disks.begin_disk_fault(server);
+        }
         disks.iter().for_each(|disk| disk.set_trouble(self.trouble));
         let at = ctx.clock.now();
         let trouble = self.trouble;
@@ -154,17 +163,25 @@ impl Nemesis for DiskTrouble {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         for server in self.hit.iter() {
             let disk = of(ctx, &server.node)?;
+            let is_first_try = !self.met.contains_key(&server.node);
             self.met.entry(server.node.clone()).or_insert(disk.met());
             disk.set_trouble(Trouble::None);
+            if is_first_try && !ctx.impairments.disks.end_disk_fault(&server.node) {
+                self.left_down.push(server.node.clone());
+            }
         }
-        let met = &self.met;
+        let (met, left_down) = (&self.met, &self.left_down);
         let healing = self.hit.iter().map(|server| async move {
             let (disk, met) = (of(ctx, &server.node)?, met[&server.node]);
             if let Err(error) = order(&disk, |disk| disk.probe()).await? {
                 let text = format!("{}: its disk fails still: {error}", server.node);
                 return Err(Error::Failed(text));
             }
-            let how = revive(ctx, server).await?;
+            let how = if left_down.contains(&server.node) {
+                "the server starts when the power returns".into()
+            } else {
+                revive(ctx, server).await?
+            };
             let text = json!(format!("{met} requests of programs had met it; {how}"));
             Ok::<_, Error>((server.node.to_string(), text))
         });

@@ -1,6 +1,7 @@
 //! What faults have done to links. Several may have one link: it is cut or held until the last of them lets go, and has the
 //! quality that the newest gave it.
 
+use crate::disks::holds::DiskHolds;
 use crate::links::Link;
 use crate::partition::network;
 use crate::{Context, Result};
@@ -22,6 +23,8 @@ pub struct Impairments {
     entries: Mutex<Vec<Entry>>,
     /// Orders to the network must not overtake each other.
     changing: tokio::sync::Mutex<()>,
+    /// The counterpart for disks, which a power loss and a disk fault may share.
+    pub(crate) disks: DiskHolds,
 }
 
 struct Entry {

@@ -55,7 +55,16 @@ impl Kind {
     /// Whether it can't hit a node on which the other is in force. A paused server can still be ended.
     pub(crate) fn clashes_with(self, other: Kind) -> bool {
         let ends_paused = other == Kind::Pause && self != other && self.silences();
-        self.part().is_some() && self.part() == other.part() && !ends_paused
+        self.part().is_some()
+            && self.part() == other.part()
+            && !ends_paused
+            && !self.cuts_power_during(other)
+    }
+
+    /// Whether this is a power loss that may hit a node while the other fault makes its disk return errors. Slow disks are
+    /// excluded, because a process cannot be killed while FUSE holds one of its requests.
+    pub(crate) fn cuts_power_during(self, other: Kind) -> bool {
+        self == Kind::PowerLoss && matches!(other, Kind::DiskError | Kind::DiskFull)
     }
 }
 

@@ -2,16 +2,19 @@
 //!
 //! A kill alone loses nothing that the kernel already holds. So either the system was set up to lose what it did not sync,
 //! or its nodes have disks that do. What that means for the data is not seen here but by the checkers. Proof: as of a kill,
-//! of every node, and how much its disk lost.
+//! of every node, and how much its disk lost; `disks::usage` checks that the disks hold the store's data at all.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
-use crate::kill::Kill;
+use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::{
-    Aim, Context, Effect, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, disks, servers,
+    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, disks,
+    servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
+use futures::future::{join, try_join_all};
+use testbed::NodeId;
 use testbed::disk::Tear;
 
 const SECTOR: u64 = 512;
@@ -28,12 +31,12 @@ pub static DEFINITION: Definition = Definition {
     traits: |_| servers_end(FaultColor::Ink),
     create: |fault| {
         Box::new(PowerLoss {
-            kill: Kill::default(),
             tear: fault.way().map(|survivors: Survivors| Tear {
                 seed: 0,
                 piece: fault.details.piece.unwrap_or(SECTOR),
                 reorders: survivors == Survivors::Reordered,
             }),
+            ..PowerLoss::default()
         })
     },
 };
@@ -52,6 +55,10 @@ named! {
 pub struct PowerLoss {
     kill: Kill,
     tear: Option<Tear>,
+    /// Nodes that are marked as without power.
+    held: Vec<NodeId>,
+    /// Nodes whose servers the disk fault on them will restart.
+    left_down: Vec<NodeId>,
 }
 
 #[async_trait]
@@ -69,7 +76,8 @@ impl Nemesis for PowerLoss {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        let mut effect = self.kill.inject(ctx, aim).await?;
+        disks::usage::await_first_write(ctx, &aim.nodes).await;
+        let mut effect = self.kill_servers(ctx, aim).await?;
         for (place, node) in (0..).zip(&aim.nodes) {
             let Some(disk) = ctx.node(node)?.disk() else {
                 continue;
@@ -100,10 +108,52 @@ impl Nemesis for PowerLoss {
                 format!("lost {lost} bytes that were not synced").into(),
             );
         }
+        // Checked last: changes to mapped files may arrive only when a server exits, and lost data make the run invalid even
+        // if the check takes them for a diagnostic log.
+        disks::usage::check(ctx, &aim.nodes).await?;
         Ok(effect)
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        self.kill.heal(ctx).await
+        for node in std::mem::take(&mut self.held) {
+            if !ctx.impairments.disks.end_power_loss(&node) {
+                self.left_down.push(node);
+            }
+        }
+        (self.kill.killed).retain(|server| !self.left_down.contains(&server.node));
+        let mut effect = self.kill.heal(ctx).await?;
+        for node in self.left_down.drain(..) {
+            let text = "has power again; the server starts when its disk is healed";
+            effect.proof.insert(node.to_string(), text.into());
+        }
+        Ok(effect)
+    }
+}
+
+impl PowerLoss {
+    /// Kills the targets. A server whose disk is faulty may have exited already, or do so at any moment.
+    async fn kill_servers(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+        self.held.clone_from(&aim.nodes);
+        let (mut on_faulty_disks, mut others) = (Vec::new(), aim.clone());
+        for node in &aim.nodes {
+            if let Some(server) = ctx.impairments.disks.begin_power_loss(node) {
+                on_faulty_disks.push(ctx.process(node).unwrap_or(server));
+                others.nodes.retain(|other| other != node);
+            }
+        }
+        let ends = on_faulty_disks.iter().map(|server| async {
+            match kill::end(ctx, server).await {
+                Err(Error::Testbed(testbed::Error::Gone(_))) => kill::end(ctx, server).await,
+                ended => ended,
+            }
+        });
+        let (effect, ended) = join(self.kill.inject(ctx, &others), try_join_all(ends)).await;
+        self.kill.killed.extend(on_faulty_disks.iter().cloned());
+        let mut effect = ended.and(effect)?;
+        for server in on_faulty_disks {
+            let text = format!("process {} is gone", server.pid);
+            effect.proof.insert(server.node.to_string(), text.into());
+        }
+        Ok(effect)
     }
 }

@@ -40,6 +40,14 @@ impl Servers {
         self.0.iter()
     }
 
+    pub(crate) fn extend(&mut self, servers: impl IntoIterator<Item = Process>) {
+        self.0.extend(servers);
+    }
+
+    pub(crate) fn retain(&mut self, keep: impl FnMut(&Process) -> bool) {
+        self.0.retain(keep);
+    }
+
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }

@@ -133,8 +133,9 @@ impl<'a> Group<'a> {
         let (lives, kind) = (self.lives.lock(), self.faults[place].kind);
         let clashing = lives.iter().filter(|other| {
             // Two signals that are under way at once leave one without its proof.
-            let races =
-                kind.silences() && other.fault.kind.silences() && other.stage != Stage::InForce;
+            let both_signal = kind.silences() && other.fault.kind.silences();
+            let races = (both_signal || kind.cuts_power_during(other.fault.kind))
+                && other.stage != Stage::InForce;
             (races || kind.clashes_with(other.fault.kind))
                 && nodes.iter().any(|node| other.has(node))
         });

@@ -1,0 +1,73 @@
+//! Checks that a store keeps its data on the faulty disks. A power loss proves nothing about data that lie elsewhere.
+//!
+//! The counts cover the whole run, so a server that was idle or down since the previous power loss still passes. So does a
+//! server that has written nothing since the setup, if another one shows that the load reaches the disks.
+
+use crate::{Context, Error, Result, disks};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use testbed::NodeId;
+use testbed::disk::{Activity, Disk};
+use tokio::time::Instant;
+
+/// Time from the start of the load within which a store is expected to write something.
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Delays a power loss at the very start of the load until the store has had a chance to write.
+pub(crate) async fn await_first_write(ctx: &Context, targets: &[NodeId]) {
+    let deadline = ctx.clock.at(FIRST_WRITE_TIMEOUT);
+    while Instant::now() < deadline && check(ctx, targets).await.is_err() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns [`Error::NoEffect`] unless a target has data on its disk and the load has caused writes to some disk.
+pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
+    if ctx.system.guarantees().kill_loses_unsynced {
+        return Ok(());
+    }
+    let mut activities = Vec::new();
+    for node in targets {
+        match activity(ctx.node(node)?.disk()).await? {
+            Some(activity) if activity.data_bytes == 0 => activities.push(activity),
+            // It has written data, or its disk does not count.
+            _ => return Ok(()),
+        }
+    }
+    let shared = ctx.env.shared_disk().filter(|_| ctx.system.shares_folder());
+    let mut witnesses = vec![shared];
+    if activities.iter().any(|activity| activity.setup_bytes > 0) {
+        witnesses.extend(ctx.env.nodes().iter().map(|node| node.disk()));
+    }
+    for disk in witnesses {
+        if (activity(disk).await?).is_some_and(|activity| activity.data_bytes > 0) {
+            return Ok(());
+        }
+    }
+    Err(Error::NoEffect(explanation(targets, &activities)))
+}
+
+async fn activity(disk: Option<Arc<dyn Disk>>) -> Result<Option<Activity>> {
+    match disk {
+        Some(disk) => Ok(disks::order(&disk, |disk| disk.activity()).await??),
+        None => Ok(None),
+    }
+}
+
+fn explanation(targets: &[NodeId], activities: &[Activity]) -> String {
+    let nodes = Vec::from_iter(targets.iter().map(NodeId::as_str)).join(", ");
+    let ignored = activities.iter().flat_map(|one| &one.ignored_files);
+    let ignored = BTreeSet::from_iter(ignored.map(|file| file.display().to_string()));
+    let ignored = if ignored.is_empty() {
+        String::new()
+    } else {
+        let files = Vec::from_iter(ignored).join(", ");
+        format!(" (pid files, lock files and unsynced text logs do not count: {files})")
+    };
+    format!(
+        "{nodes} wrote no data through the faulty disk since the cluster became ready{ignored}, so the power loss \
+         proves nothing. Keep the store's data in {{data}} or in a declared volume (docs/faults.md)"
+    )
+}
