@@ -11,7 +11,7 @@ use testbed::remote::inventory::{self, Home};
 pub fn in_lab(filters: &[&str]) -> bool {
     println!("\nssh on {NODES} machines of a lab");
     if let Some(reason) = obstacle() {
-        crate::tools::skip_named("ssh::", &reason);
+        crate::tools::skip_named("ssh", &reason);
         return true;
     }
     let own = std::env::current_exe().expect("a running program has a path");

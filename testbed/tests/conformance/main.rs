@@ -72,12 +72,12 @@ fn all(args: &[String]) -> ExitCode {
     if nix::unistd::geteuid().is_root() {
         users.push(User::ordinary());
     } else {
-        tools::report_skipped("netns::", "as root: this is not the root user");
+        tools::report_skipped("netns", "as root: this is not the root user");
     }
     for user in users {
         match able(&user) {
             Ok(()) => good &= in_environment("netns", &user, &filters),
-            Err(reason) => tools::report_skipped("netns::", &format!("as {}: {reason}", user.name)),
+            Err(reason) => tools::report_skipped("netns", &format!("as {}: {reason}", user.name)),
         }
     }
     #[cfg(feature = "ssh")]
