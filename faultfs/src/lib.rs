@@ -160,8 +160,8 @@ impl Disk {
         Ok(start.elapsed())
     }
 
-    /// Takes what was not synced, and returns how many bytes that were. For when no program uses the disk: what the kernel
-    /// would still write for those that are gone is lost as well.
+    /// Takes what was not synced, and returns how many bytes that were. What the kernel would still write for programs
+    /// that are gone is lost as well. Writes of programs that still run fail until this returns.
     pub fn lose_power(&self) -> Result<u64, Error> {
         self.lose(None).map(|(lost, _)| lost)
     }
@@ -174,10 +174,27 @@ impl Disk {
     fn lose(&self, tear: Option<Tear>) -> Result<(u64, u64), Error> {
         self.served.ignore_writes(true);
         self.forget_cached();
+        let changed = self.served.dirty_paths();
         let lost = self.served.lose_unsynced(tear);
         self.forget_cached();
+        self.refresh_lengths(&changed);
         self.served.ignore_writes(false);
         lost.map_err(|source| self.wrong("lose what was not synced", source))
+    }
+
+    /// Makes the kernel adopt the current lengths of these files. Otherwise a program that survives the power loss would
+    /// append at the old length, behind a hole of zeros. An invalidation leaves the kernel's length alone, but a `chmod`
+    /// waits for writes in progress and then replaces it.
+    fn refresh_lengths(&self, paths: &[PathBuf]) {
+        // It would also wait for a sync that hangs.
+        if matches!(self.served.trouble(), Trouble::Slow(_)) {
+            return;
+        }
+        for path in paths.iter().map(|path| self.folder.join(path)) {
+            // The file may have been removed since.
+            let _ =
+                fs::metadata(&path).and_then(|file| fs::set_permissions(&path, file.permissions()));
+        }
     }
 
     /// Turns over one bit in each of so many places that hold data. For when no program uses the disk.

@@ -61,6 +61,8 @@ struct OpenFile {
     number: u64,
     file: File,
     content: Content,
+    /// The process that opened this read-only after a failed sync, unless it did so in order to retry the sync.
+    reader: Mutex<Option<Process>>,
 }
 
 /// What was in a folder when it was opened.
@@ -144,6 +146,17 @@ impl Served {
         state
     }
 
+    /// Returns the paths, relative to the root, of the files that have unsynced changes.
+    pub fn dirty_paths(&self) -> Vec<PathBuf> {
+        let dirty = self.files().into_iter().filter(|number| {
+            let content = self.tree.lock().content(*number);
+            content.is_some_and(|content| !self.state(&content).unsynced.is_synced())
+        });
+        dirty
+            .filter_map(|number| self.tree.lock().path(number))
+            .collect()
+    }
+
     /// Bytes that were lost, and that survived.
     pub fn lose_unsynced(&self, tear: Option<Tear>) -> io::Result<(u64, u64)> {
         let (mut lost, mut kept) = (0, 0);
@@ -221,6 +234,7 @@ impl Served {
             number,
             file,
             content,
+            reader: Mutex::default(),
         }))
     }
 
@@ -291,12 +305,27 @@ impl Served {
         ))
     }
 
-    fn open(&self, number: u64, flags: OpenFlags) -> io::Result<FileHandle> {
+    fn open(&self, number: u64, flags: OpenFlags, caller: u32) -> io::Result<FileHandle> {
         let file = match self.path(number).ok() {
             Some(path) => options(flags).open(path)?,
             None => self.still_open(number)?,
         };
-        Ok(self.keep(&self.open, self.opened(number, file)?))
+        let open = self.opened(number, file)?;
+        if flags.acc_mode() == OpenAccMode::O_RDONLY && open.content.lock().unsynced.has_failed() {
+            *open.reader.lock() = Process::of_thread(caller);
+        }
+        Ok(self.keep(&self.open, open))
+    }
+
+    /// Called while a program closes a descriptor. The handle is released later.
+    fn close(&self, handle: FileHandle) -> io::Result<()> {
+        let open = self.handle(handle)?;
+        // Reads from the kernel's cache are not seen here, so the descriptor stands for them.
+        let Some(reader) = open.reader.lock().take() else {
+            return Ok(());
+        };
+        let mut state = self.state(&open.content);
+        state.unsynced.forgive_reader(&open.file, reader)
     }
 
     /// How much longer it is to take, and the bytes.
@@ -315,10 +344,21 @@ impl Served {
         Ok((longer, data))
     }
 
-    fn write(&self, handle: FileHandle, offset: u64, data: &[u8]) -> io::Result<()> {
+    /// `is_writeback`: the data come from the kernel's cache of a mapped file, and no program waits for the result.
+    fn write(
+        &self,
+        handle: FileHandle,
+        offset: u64,
+        data: &[u8],
+        is_writeback: bool,
+    ) -> io::Result<()> {
         let open = self.handle(handle)?;
         let (file, mut state) = (&open.file, self.state(&open.content));
         if self.ignores_writes.load(Ordering::Relaxed) {
+            // After a success, the kernel would show these bytes to readers although the file lacks them.
+            if !is_writeback {
+                return Err(io::Error::from_raw_os_error(libc::EIO));
+            }
             self.record_write(open.number, &mut state, data);
             return Ok(());
         }
@@ -345,8 +385,9 @@ impl Served {
 
     /// Syncs a file for the thread `caller`. What is written while this waits for the machine's disk is not synced by it.
     fn sync(&self, handle: FileHandle, data_only: bool, caller: u32) -> io::Result<Duration> {
-        let OpenFile { file, content, .. } = &*self.handle(handle)?;
-        let mut state = self.state(content);
+        let open = self.handle(handle)?;
+        open.reader.lock().take();
+        let (file, mut state) = (&open.file, self.state(&open.content));
         if let Some(role) = &mut state.role {
             self.activity.lock().count_as_data(role);
         }

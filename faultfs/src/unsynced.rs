@@ -13,7 +13,8 @@
 //! - If the process that received the error exits instead of carrying on, the bytes are dirty again for its successor. On Linux
 //!   they stay clean until a reboot or an eviction, so a restarted store can build on a log that is not on the disk. Hardly any
 //!   store defends against that, and stopping at the error is the accepted remedy (PostgreSQL's `data_sync_retry`), so it must
-//!   not be reported as a bug.
+//!   not be reported as a bug. A process that reads the file again before its next successful sync is treated likewise, because
+//!   that is how a store restarts without exiting (ZooKeeper does).
 
 use crate::process::Process;
 use rand::{RngExt, SeedableRng};
@@ -31,6 +32,8 @@ pub struct Unsynced {
     pending: Option<Pending>,
     /// Disjoint, by their first offset.
     extents: BTreeMap<u64, Extent>,
+    /// The process that has read the file again after a failed sync. Its further failures drop nothing until a sync succeeds.
+    recovering: Option<Process>,
 }
 
 struct Pending {
@@ -51,7 +54,7 @@ struct Extent {
 enum State {
     /// The next sync or writeback saves it.
     Dirty,
-    /// A sync by this process failed. Nothing saves it while the process lives.
+    /// A sync by this process failed. Nothing saves it unless the process restarts.
     Failed(Process),
     /// That process went on to sync the file successfully. Only writing it again saves it.
     Dropped,
@@ -134,6 +137,7 @@ impl Unsynced {
     /// Records a successful sync. `caller` is only asked for if an earlier sync has failed.
     pub fn sync_succeeded(&mut self, caller: impl FnOnce() -> Option<Process>) {
         self.write_back();
+        self.recovering = None;
         if !self.extents.is_empty()
             && let Some(caller) = caller()
         {
@@ -143,7 +147,26 @@ impl Unsynced {
 
     /// Records that `caller` received an error from a sync.
     pub fn sync_failed(&mut self, caller: Process) {
-        self.change_state(State::Dirty, State::Failed(caller));
+        if self.recovering != Some(caller) {
+            self.change_state(State::Dirty, State::Failed(caller));
+        }
+    }
+
+    /// Returns whether a sync has failed and its caller has neither carried on nor restarted.
+    pub fn has_failed(&self) -> bool {
+        let is_failed = |extent: &Extent| matches!(extent.state, State::Failed(_));
+        self.extents.values().any(is_failed)
+    }
+
+    /// Makes data dirty again whose sync failed in `reader`, which has read the file again since.
+    pub fn forgive_reader(&mut self, file: &File, reader: Process) -> io::Result<()> {
+        let failed = State::Failed(reader);
+        if self.extents.values().any(|extent| extent.state == failed) {
+            self.pending(file)?;
+            self.change_state(failed, State::Dirty);
+            self.recovering = Some(reader);
+        }
+        Ok(())
     }
 
     /// Makes data dirty again whose sync failed in a process that has exited since.

@@ -4,13 +4,14 @@
 mod tools;
 
 use faultfs::{Disk, Trouble};
+use nix::fcntl::{FallocateFlags, fallocate};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read, Seek, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, symlink};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -198,6 +199,8 @@ fn each_trouble_is_met_by_what_it_concerns_and_ends() {
     assert!(disk.probe().unwrap() >= long);
 
     disk.set_trouble(Trouble::None);
+    // The failed sync has dropped these bytes.
+    inside.write_all_at(b"Contentmore", 0).unwrap();
     file.sync_data().unwrap();
     disk.probe().unwrap();
     disk.lose_power().unwrap();
@@ -235,4 +238,231 @@ fn what_waits_for_a_disk_that_hangs_goes_on_when_it_is_well() {
         disk.set_trouble(Trouble::None);
         assert!(probe.join().unwrap().unwrap() < long);
     });
+}
+
+/// Runs a shell script in `root`, and returns whether it succeeded.
+fn shell(root: &Path, script: &str) -> bool {
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-c", script]).current_dir(root).output();
+    output.unwrap().status.success()
+}
+
+#[test]
+fn a_retried_sync_does_not_save_what_a_failed_one_dropped() {
+    let Some((folder, disk)) = disk(|root| fs::write(root.join("log"), "old.").unwrap()) else {
+        return;
+    };
+    let path = folder.path().join("log");
+    let open = || OpenOptions::new().write(true).open(&path).unwrap();
+    open().write_all_at(b"new.one.two.", 0).unwrap();
+    disk.set_trouble(Trouble::Errors);
+    // Another thread, with another descriptor, is still the same process.
+    std::thread::scope(|scope| drop(scope.spawn(|| open().sync_data().unwrap_err())));
+    disk.set_trouble(Trouble::None);
+    File::open(&path).unwrap().sync_data().unwrap();
+    open().write_all_at(b"two.end.", 8).unwrap();
+    open().sync_data().unwrap();
+    // Neither writeback nor a sync by another process helps.
+    disk.set_writeback_delay(Duration::ZERO);
+    assert!(shell(folder.path(), "sync log"));
+    assert_eq!(fs::read(&path).unwrap(), b"new.one.two.end.");
+
+    assert_eq!(disk.lose_power().unwrap(), 8);
+    assert_eq!(fs::read(&path).unwrap(), b"old.\0\0\0\0two.end.");
+}
+
+#[test]
+fn a_process_that_exits_at_a_failed_sync_leaves_dirty_data_to_its_successor() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let root = folder.path();
+    disk.set_trouble(Trouble::Errors);
+    for file in ["synced", "unsynced"] {
+        assert!(!shell(root, &format!("printf one. > {file}; sync {file}")));
+    }
+    disk.set_trouble(Trouble::None);
+    assert!(shell(
+        root,
+        "printf two. >> synced && sync synced && cat unsynced"
+    ));
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(root.join("synced")).unwrap(), b"one.two.");
+    assert_eq!(fs::read(root.join("unsynced")).unwrap(), b"");
+}
+
+#[test]
+fn reading_the_file_again_after_a_failed_sync_counts_as_a_restart() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let path = folder.path().join("log");
+    let mut log = File::create(&path).unwrap();
+    disk.set_trouble(Trouble::Errors);
+    log.write_all(b"one.").unwrap();
+    log.sync_data().unwrap_err();
+    let _ = fs::read(&path);
+    log.write_all(b"two.").unwrap();
+    log.sync_data().unwrap_err();
+    disk.set_trouble(Trouble::None);
+    log.sync_data().unwrap();
+    assert_eq!(disk.lose_power().unwrap(), 0);
+    assert_eq!(fs::read(&path).unwrap(), b"one.two.");
+}
+
+#[test]
+fn no_part_of_dropped_data_survives_a_torn_power_loss_during_the_error() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let path = folder.path().join("log");
+    disk.set_trouble(Trouble::Errors);
+    let mut log = File::create(&path).unwrap();
+    log.write_all(&[1; 20_000]).unwrap();
+    log.sync_data().unwrap_err();
+    drop(log);
+    let tear = faultfs::Tear {
+        seed: 1,
+        piece: 512,
+        reorders: true,
+    };
+    assert_eq!(disk.tear(tear).unwrap(), (20_000, 0));
+    assert_eq!(fs::metadata(&path).unwrap().len(), 0);
+}
+
+#[test]
+fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let path = |name: &str| folder.path().join(name);
+    fs::write(path("myid"), "1").unwrap();
+    disk.finish_setup();
+    fs::write(path("young"), "lost").unwrap();
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(path("myid")).unwrap(), b"1");
+    assert_eq!(fs::read(path("young")).unwrap(), b"");
+
+    let delay = Duration::from_millis(100);
+    disk.set_writeback_delay(delay);
+    let mut log = File::create(path("log")).unwrap();
+    log.write_all(b"old").unwrap();
+    std::thread::sleep(delay);
+    log.write_all(b" young").unwrap();
+    // Keeps the second write young, however slowly this test runs.
+    disk.set_writeback_delay(Duration::MAX);
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(path("log")).unwrap(), b"old");
+
+    disk.set_writeback_delay(delay);
+    fs::write(path("untouched"), "old").unwrap();
+    std::thread::sleep(delay);
+    assert_eq!(disk.lose_power().unwrap(), 0);
+    assert_eq!(fs::read(path("untouched")).unwrap(), b"old");
+}
+
+#[test]
+fn mapped_memory_that_was_changed_during_the_setup_survives_a_power_loss() {
+    let before = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
+    let Some((folder, disk)) = disk(before).filter(|_| tools::has(&["python3"])) else {
+        return;
+    };
+    let script = "
+import mmap, sys
+file = open('mapped', 'r+b')
+memory = mmap.mmap(file.fileno(), 0)
+memory[:] = b'setup'
+print(flush=True)
+sys.stdin.read()
+memory[:] = b'later'
+";
+    let mut python = Command::new("python3");
+    python.args(["-c", script]).current_dir(folder.path());
+    let mut python = python
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    python.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+    disk.finish_setup();
+    assert!(python.wait().unwrap().success());
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(folder.path().join("mapped")).unwrap(), b"setup");
+}
+
+#[test]
+fn writes_into_reserved_space_succeed_on_a_full_disk() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    for mode in [FallocateFlags::empty(), FallocateFlags::FALLOC_FL_KEEP_SIZE] {
+        disk.set_trouble(Trouble::None);
+        let log = File::create(folder.path().join("log")).unwrap();
+        fallocate(&log, mode, 0, 8192).unwrap();
+        fallocate(&log, mode, 8192, 8192).unwrap();
+        disk.set_trouble(Trouble::Full);
+        log.write_all_at(&[1; 10_000], 0).unwrap();
+        fallocate(&log, mode, 0, 16_384).unwrap();
+        log.write_all_at(&[1; 6_384], 10_000).unwrap();
+        log.sync_data().unwrap();
+
+        let is_full_at =
+            |offset| log.write_all_at(&[1], offset).unwrap_err().kind() == ErrorKind::StorageFull;
+        assert!(is_full_at(16_384));
+        assert!(fallocate(&log, mode, 16_384, 1).is_err());
+        log.set_len(4096).unwrap();
+        assert!(is_full_at(4096), "truncation releases the space");
+    }
+}
+
+#[test]
+fn only_data_count_as_activity() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let counts = || (disk.activity().setup_bytes, disk.activity().data_bytes);
+    write("myid", "1");
+    disk.finish_setup();
+    write("server.pid", "17");
+    write("store.log", "text");
+    disk.probe().unwrap();
+    assert_eq!(counts(), (1, 0));
+    let ignored = Vec::from_iter(disk.activity().ignored_files);
+    assert_eq!(ignored, ["server.pid", "store.log"].map(Path::new));
+
+    // Stores sync their data, but not their diagnostics.
+    assert!(shell(folder.path(), "sync server.pid store.log"));
+    write("table", "row");
+    fs::remove_file(folder.path().join("table")).unwrap();
+    disk.lose_power().unwrap();
+    assert_eq!(counts(), (1, 7));
+}
+
+#[test]
+fn a_program_that_survives_power_losses_appends_at_the_real_end_of_its_file() {
+    let Some((folder, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let path = folder.path().join("notes");
+    let mut options = OpenOptions::new();
+    let mut notes = options.append(true).create(true).open(&path).unwrap();
+    notes.write_all(b"synced ").unwrap();
+    notes.sync_data().unwrap();
+    notes.write_all(b"lost ").unwrap();
+    disk.lose_power().unwrap();
+    notes.write_all(b"later").unwrap();
+    assert_eq!(fs::read(&path).unwrap(), b"synced later");
+
+    std::thread::scope(|scope| {
+        // Writes during a power loss fail.
+        let writer = scope.spawn(|| (0..2_000).for_each(|_| drop(notes.write_all(b"x"))));
+        while !writer.is_finished() {
+            disk.lose_power().unwrap();
+            assert!(!fs::read(&path).unwrap().contains(&0));
+        }
+    });
+    let cached = fs::read(&path).unwrap();
+    drop((notes, disk));
+    assert_eq!(fs::read(&path).unwrap(), cached);
 }

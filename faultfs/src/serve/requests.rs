@@ -201,8 +201,8 @@ impl Filesystem for Server {
         entry(reply, make());
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        match self.0.open(ino.0, flags) {
+    fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        match self.0.open(ino.0, flags, request.pid()) {
             Ok(handle) => reply.opened(handle, FopenFlags::FOPEN_KEEP_CACHE),
             Err(error) => reply.error(error.into()),
         }
@@ -259,14 +259,15 @@ impl Filesystem for Server {
         fh: FileHandle,
         offset: u64,
         data: &[u8],
-        _: WriteFlags,
+        write_flags: WriteFlags,
         flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let written = data.len() as u32;
         let write = || {
-            self.0.write(fh, offset, data)?;
+            let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+            self.0.write(fh, offset, data, is_writeback)?;
             match flags.0 & libc::O_DSYNC {
                 0 => Ok(Duration::ZERO),
                 _ => self.0.sync(fh, true, request.pid()),
@@ -278,8 +279,8 @@ impl Filesystem for Server {
         }
     }
 
-    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        reply.ok();
+    fn flush(&self, _: &Request, _: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        empty(reply, self.0.close(fh));
     }
 
     fn release(
