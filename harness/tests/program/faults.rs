@@ -32,7 +32,7 @@ pub fn await_faults(run: &mut Child, folder: &Path, count: usize) {
 }
 
 /// Whether this machine can have these faults in namespaces.
-fn can_have(kinds: &str) -> bool {
+pub fn can_have(kinds: &str) -> bool {
     let (code, _, why_not) =
         Workplace::new().run(&["test", "--env", "netns", "--nemesis", kinds, "--plan"]);
     if code != 0 {

@@ -10,6 +10,8 @@ def answer(request):
     with lock, open(sys.argv[1] + "/formed/slow.yaml"):
         if request["f"] == "write":
             held[request["key"]] = request["value"]
+            with open(sys.argv[1] + "/formed/unsynced", "a") as unsynced:
+                print(request["value"], file=unsynced)
         value = {"leader": request["value"][0]} if request["f"] == "who-leads" else held.get(request["key"])
         print(json.dumps({"id": request["id"], "type": "ok", "value": value}), flush=True)
 

@@ -7,7 +7,7 @@ server:
   # What commands say is not held against the store.
   prepare: [[echo, assertion failed]]
   # It would fail a second time.
-  form: {command: [sh, -c, 'mkdir "$1" && cp "$0" "$1" && sync "$1"/* "$1" "$1/.." && date > "$1/unsynced"', "{here}/slow.yaml", "{shared}/formed"]}
+  form: {command: [sh, -c, 'mkdir "$1" && cp "$0" "$1" && sync "$1"/* "$1" "$1/.."', "{here}/slow.yaml", "{shared}/formed"]}
   ready: {command: [test, -f, "{shared}/formed/slow.yaml"]}
   status: {client: [who-leads, n2], leads: {json.leader: "{node}"}, tells: {leader: json.leader}}
   late-after: 5s

@@ -4,7 +4,7 @@ use super::*;
 use serde_json::json;
 
 /// Each fault as kind, target, start, duration and further fields.
-fn written(faults: Value) -> Plan {
+pub(super) fn written(faults: Value) -> Plan {
     let faults = faults.as_array().unwrap().iter().map(|row| {
         let mut fault = row.get(4).cloned().unwrap_or(json!({}));
         for (at, field) in ["kind", "target", "start_ms", "duration_ms"]
@@ -19,7 +19,7 @@ fn written(faults: Value) -> Plan {
 }
 
 /// Follows a plan of which every fault must take effect and be healed.
-async fn followed(plan: &Plan) -> Trial {
+pub(super) async fn followed(plan: &Plan) -> Trial {
     plan.check().unwrap();
     assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), *plan);
     let trial = trial(plan, &[], None).await;
