@@ -212,6 +212,22 @@ fn a_count_that_begins_with_each_process_is_no_smaller_for_what_an_earlier_one_h
 }
 
 #[test]
+fn a_snapshot_in_the_proof_of_a_lag_counts_although_a_restart_reset_the_counter() {
+    let mut recorded = specimen::recorded();
+    for sample in &mut recorded.samples {
+        sample.status.snapshots_installed = Some(0);
+        sample.status.snapshots_installed_total = None;
+    }
+    let mut records = recorded.faults.iter_mut();
+    let healed = records.find(|record| record.fault == 4 && record.step == Step::Healed);
+    let proof = &mut healed.unwrap().proof;
+    proof.insert("images_installed".into(), 1.into());
+    let results = measure(&recorded);
+    assert!(results.gates["lag-installs-snapshot"].passed);
+    assert_eq!(fault(&results, 4).snapshots_installed, 1);
+}
+
+#[test]
 fn checkpoints_are_counted_over_the_restarts_of_their_servers() {
     let found = &clean().checkpoints;
     assert!(found.measured);

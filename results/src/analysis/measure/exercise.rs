@@ -122,7 +122,10 @@ fn servers(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
         _ => {}
     }
     let most = |counter: fn(&Sample) -> Option<u64>| up().filter_map(counter).max();
-    match most(|s| s.snapshots_installed.max(s.snapshots_installed_total)) {
+    // A restart can reset a counter before any sample shows it.
+    let proven = faults.iter().map(|fault| fault.snapshots_installed).max();
+    let sampled = most(|s| s.snapshots_installed.max(s.snapshots_installed_total));
+    match sampled.max(proven.filter(|count| *count > 0)) {
         None => found.push("Images: no server tells whether it was sent a snapshot.".into()),
         Some(0) => found.push(
             "Images: no server was sent a snapshot; all that were away came back by the log."

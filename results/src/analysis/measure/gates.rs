@@ -38,7 +38,9 @@ pub fn overall_reason(
     faults: &[FaultSummary],
 ) -> String {
     for wanted in [Validity::Invalid, Validity::Unknown] {
-        if let Some((name, verdict)) = verdicts.iter().find(|(_, v)| v.valid == wanted) {
+        // A server that does not recover explains the failures of most other checks.
+        let mut ordered = verdicts.get_key_value("recovery").into_iter().chain(verdicts);
+        if let Some((name, verdict)) = ordered.find(|(_, v)| v.valid == wanted) {
             return format!("{name}: {}", verdict.reason);
         }
         if wanted == Validity::Unknown
@@ -160,7 +162,15 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
         ),
     };
     let plain = lags.filter(|life| returns::images(recorded, lives, life) == 0);
-    let plain = plain.map(|life| said(life, "the server counted no InstallSnapshot"));
+    let plain = plain.map(|life| {
+        let what = if life.healed_proof.contains_key("images_installed") {
+            "the server caught up but counted no InstallSnapshot; write more, so that appends queued for it cannot \
+             close the gap"
+        } else {
+            "the server counted no InstallSnapshot"
+        };
+        said(life, what)
+    });
     Gate::unless(plain, &all_installed)
 }
 

@@ -13,12 +13,30 @@ pub(crate) fn growth<'a>(
     let mut last = before;
     let mut grown = 0;
     for sample in samples.filter(|sample| sample.up) {
-        // A server that is younger than it was is another one.
-        let same = last.filter(|last| last.uptime_ms <= sample.uptime_ms);
-        grown += counter(sample).saturating_sub(same.map_or(0, &counter));
+        grown += increase(last, sample, &counter);
         last = Some(sample);
     }
     grown
+}
+
+/// Returns the growth of a counter between two consecutive samples of one node.
+pub(crate) fn increase(
+    last: Option<&Sample>,
+    sample: &Sample,
+    counter: impl Fn(&Sample) -> u64,
+) -> u64 {
+    let count = counter(sample);
+    let same_process = last.filter(|last| !has_restarted(last, sample));
+    // A counter that went down was reset, even if the server reports no uptime.
+    count
+        .checked_sub(same_process.map_or(0, counter))
+        .unwrap_or(count)
+}
+
+/// Whether the server is younger than it was, or started after the last sample. An uptime of zero is unknown.
+fn has_restarted(last: &Sample, sample: &Sample) -> bool {
+    let gap_ms = sample.time.saturating_sub(last.time) / 1_000_000;
+    sample.uptime_ms < last.uptime_ms || (1..gap_ms).contains(&sample.uptime_ms)
 }
 
 #[cfg(test)]
@@ -55,5 +73,13 @@ mod tests {
         assert_eq!(of(None, &samples), 9);
         assert_eq!(of(Some(&samples[0]), &samples[1..]), 6);
         assert_eq!(of(None, &[]), 0);
+        // Without an uptime, only the counter shows the restart.
+        assert_eq!(of(None, &[sample(0, 5), sample(0, 2), sample(0, 3)]), 8);
+        // The second process is older than the first was, but started after the first sample.
+        let later = Sample {
+            time: 1_000_000_000,
+            ..sample(400, 1)
+        };
+        assert_eq!(of(None, &[sample(300, 1), later]), 2);
     }
 }

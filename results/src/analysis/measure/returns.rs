@@ -2,7 +2,7 @@
 //! All from status samples: what happened between two of them is known by the counters' differences.
 
 use super::faults::FaultLife;
-use super::growth::growth;
+use super::growth::{growth, increase};
 use super::rejoin::next_on;
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
@@ -105,6 +105,8 @@ struct Window<'a> {
     after: Vec<&'a Sample>,
     /// Images counted when it began, by a count that outlives restarts; `None`: the server counts from its start.
     had: Option<u64>,
+    /// Snapshots that the fault itself counted. It keeps counting when another fault ends this window.
+    proven: u64,
 }
 
 impl<'a> Window<'a> {
@@ -126,12 +128,19 @@ impl<'a> Window<'a> {
         let had = before.clone().map(counted).max().unwrap_or_default();
         Self {
             had: outlives.then_some(had),
+            proven: (fault.healed_proof.get("images_installed"))
+                .and_then(serde_json::Value::as_u64)
+                .unwrap_or_default(),
             before: before.next_back(),
             after: own().filter(|s| s.time > from && s.time < until).collect(),
         }
     }
 
     fn images(&self) -> u64 {
+        self.sampled_images().max(self.proven)
+    }
+
+    fn sampled_images(&self) -> u64 {
         let Some(had) = self.had else {
             return growth(self.before, self.after.iter().copied(), counted);
         };
@@ -142,16 +151,17 @@ impl<'a> Window<'a> {
 
     /// The samples in which an image was seen for the first time.
     fn installs(&self) -> impl Iterator<Item = &'a Sample> {
-        let outlives = self.had.is_some();
-        let mut seen = self.had.or(self.before.map(counted)).unwrap_or_default();
+        let (mut highest, mut last) = (self.had, self.before);
         self.after.iter().copied().filter(move |sample| {
-            let count = counted(sample);
-            let more = count > seen;
-            seen = match outlives {
-                true => seen.max(count),
-                false => count,
-            };
-            more
+            let previous = last.replace(sample);
+            match &mut highest {
+                Some(highest) => {
+                    let is_new = counted(sample) > *highest;
+                    *highest = counted(sample).max(*highest);
+                    is_new
+                }
+                None => increase(previous, sample, counted) > 0,
+            }
         })
     }
 }

@@ -181,7 +181,7 @@ fn seen_to_come(samples: &[&Sample]) -> Option<u64> {
     let mut known = 0;
     for sample in samples {
         let written = sample.checkpoints_written?;
-        if written > known {
+        if written > 0 && written != known {
             index = sample.applied;
         }
         known = written;
