@@ -74,6 +74,7 @@ server:
       case $state in synced | donor) first=${{members#*/}} ;; esac
       echo "first=${{first%%/*}}" > {dir}/state/next
       echo "members=$(echo "$members" | tr , '\n' | grep -c /)" >> {dir}/state/next
+      case $state in disconnect*) echo "left=yes" >> {dir}/state/next ;; esac
       mv {dir}/state/next {dir}/state/now
   lists:
     members: {each: "member: 1000000{peer.number}-0000-11ee-8000-00000000000{peer.number} 0", join: "\n"}
@@ -95,6 +96,8 @@ server:
   status:
     port: 8080
     get: /now
+    # A server that cannot apply a commit leaves the cluster until it is restarted, which happens only if its status fails.
+    ok: {status: 200, field.left: null}
     leads: {field.first: "{node}"}
     tells: {leader: field.first}
 

@@ -28,11 +28,13 @@ server:
   status:
     - port: 8222
       get: /jsz?accounts=true&streams=true
+      # A full disk disables JetStream until the server is restarted, which happens only if its status fails.
+      ok: {status: 200, json.disabled: null}
       leads: {json.account_details.0.stream_detail.0.cluster.leader: "{node}"}
       tells: {leader: json.account_details.0.stream_detail.0.cluster.leader}
 
 upkeep:
-  # What the kernel does by itself every half minute, and disks for faults never do.
+  # Writes dirty data back now, which the kernel does by itself only after half a minute.
   writeback: {servers: each, command: [find, "{data}", -type, f, -exec, sync, "{{}}", +]}
 
 client:

@@ -28,6 +28,10 @@ server:
           retry_timeout: 4
           synchronous_mode: {set.synchronous}
           postgresql:
+            # A deposed primary has WAL that the new one lacks, and rejoins only if it is rewound or cloned again.
+            use_pg_rewind: true
+            remove_data_directory_on_rewind_failure: true
+            remove_data_directory_on_diverged_timelines: true
             parameters:
               max_connections: 200
               checkpoint_timeout: {set.checkpoint.seconds}s
@@ -39,6 +43,19 @@ server:
         parameters: {{unix_socket_directories: ""}}
         pg_hba: [host all all all trust, host replication all all trust]
         authentication: {{superuser: {{username: postgres}}, replication: {{username: replicator}}}}
+        create_replica_methods: [clone]
+        clone: {{command: 'sh "{dir}/clone.sh"'}}
+    # Patroni neither starts nor removes a half-copied data directory, so the copy gets its name when it is complete.
+    clone.sh: |
+      set -e
+      for option; do
+        case $option in --connstring=*) primary=${{option#*=}} ;; esac
+      done
+      cd "{data}"
+      rm -rf clone
+      pg_basebackup --pgdata=clone --wal-method=stream --checkpoint=fast --dbname="$primary"
+      mv -T clone postgresql
+      sync .
   lists:
     stores: {each: "{peer:2379}"}
     members: {each: "{peer}=http://{peer:2380}"}
@@ -57,6 +74,8 @@ server:
       - --initial-cluster-token={run}
       - --logger=zap
       - --log-level=warn
+    # A crash during startup can leave an empty lock file, and PostgreSQL refuses to start until that is removed.
+    unlock: [sh, -c, 'sleep 5; find "$0" -maxdepth 0 -empty -mmin +0.1 -delete 2> /dev/null; true', "{data}/postgresql/postmaster.pid"]
   ready: {port: 8008, get: /readiness}
   status:
     - port: 8008

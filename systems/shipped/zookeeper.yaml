@@ -32,8 +32,12 @@ server:
     - -XX:+UseSerialGC
     - -Dzookeeper.snapCount={set.snap.count}
     - -Dzookeeper.commitLogCount={set.commit.log}
+    # Without a binding for SLF4J, the server logs nothing, not even why it cannot start.
+    - -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
+    - -Dorg.slf4j.simpleLogger.showDateTime=true
+    - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -cp
-    - /etc/zookeeper/conf:/usr/share/java/zookeeper.jar
+    - /etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar
     - org.apache.zookeeper.server.quorum.QuorumPeerMain
     - "{dir}/zoo.cfg"
   ready: {tcp: srvr, ok: {field.Mode: [leader, follower]}}
