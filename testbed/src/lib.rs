@@ -283,6 +283,11 @@ pub trait Network: Send + Sync {
     /// Nothing passes from `from` to `to` any more. Idempotent. Returns since when.
     async fn cut(&self, from: &NodeId, to: &NodeId) -> Result<Instant>;
     async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()>;
+    /// Makes a cut link abort each TCP connection that sends on it, so that no queued data arrive when it is mended.
+    /// Returns false if the network cannot do that.
+    async fn reset_until_mended(&self, _from: &NodeId, _to: &NodeId) -> Result<bool> {
+        Ok(false)
+    }
     /// Why links can't be given a quality, if they can't.
     fn no_shapes(&self) -> Option<String> {
         Some(environments::NO_SHAPES.into())

@@ -11,6 +11,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(super) struct Link {
     cut: AtomicBool,
+    resets: AtomicBool,
     holds: AtomicBool,
     held: AtomicU64,
     loss: Chance,
@@ -40,6 +41,16 @@ impl Link {
 
     pub fn mend(&self) {
         self.cut.store(false, Relaxed);
+        self.resets.store(false, Relaxed);
+    }
+
+    pub fn reset_until_mended(&self) {
+        self.resets.store(true, Relaxed);
+    }
+
+    /// Whether the link is cut and answers TCP segments with a reset.
+    pub fn resets(&self) -> bool {
+        self.resets.load(Relaxed) && self.cut.load(Relaxed)
     }
 
     pub fn hold(&self, holds: bool) {

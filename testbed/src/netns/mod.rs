@@ -20,6 +20,7 @@ mod fate;
 mod links;
 mod packet;
 mod probe;
+mod reset;
 mod switch;
 mod tether;
 
@@ -294,6 +295,11 @@ impl Network for Fabric {
     async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()> {
         self.link(from, to)?.mend();
         Ok(())
+    }
+
+    async fn reset_until_mended(&self, from: &NodeId, to: &NodeId) -> Result<bool> {
+        self.link(from, to)?.reset_until_mended();
+        Ok(true)
     }
 
     fn no_shapes(&self) -> Option<String> {

@@ -190,6 +190,7 @@ impl<'a> Forwarding<'a> {
         };
         let link = self.link(from, to);
         match link.decide(&mut self.dice) {
+            PacketAction::Drop if link.resets() => self.reset(from, frame),
             PacketAction::Drop => {}
             // Nothing overtakes what is still to be released.
             _ if link.holds() || link.held() > 0 => self.hold(from, to, frame),
@@ -202,6 +203,15 @@ impl<'a> Forwarding<'a> {
                     }
                 }
             }
+        }
+    }
+
+    /// Aborts the TCP connection of a frame at its sender. The reset crosses no link, so none counts it.
+    fn reset(&self, sender: usize, frame: &[u8]) {
+        if let Some(reply) = super::reset::reply_to(frame) {
+            // If there is no room for it, the sender's retransmission gets another.
+            let socket = self.ports[sender].socket.as_raw_fd();
+            let _ = send(socket, &reply, MsgFlags::MSG_DONTWAIT);
         }
     }
 

@@ -199,6 +199,26 @@ pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
     Ok(())
 }
 
+pub async fn a_resetting_cut_aborts_an_established_connection(
+    env: Arc<dyn Environment>,
+) -> CaseResult {
+    let network = network(&env)?;
+    let (one, two) = (&env.nodes()[0], &env.nodes()[1]);
+    programs::start(&**two, programs::echo(&**two, PORT)).await?;
+    connect(env.client_addr(two.id(), PORT)).await?;
+    let chat = programs::chat(&**one, one.route(two.id(), PORT));
+    let process = programs::start(&**one, chat).await?;
+    await_answers(&**one, 10).await?;
+    network.cut(one.id(), two.id()).await?;
+    if network.reset_until_mended(one.id(), two.id()).await? {
+        one.await_state(&process, ProcessState::Gone, Duration::from_secs(10))
+            .await?;
+    } else {
+        ensure!(env.name() != "netns", "netns cannot reset connections");
+    }
+    Ok(())
+}
+
 pub async fn a_connection_opened_during_a_cut_waits_for_its_end(
     env: Arc<dyn Environment>,
 ) -> CaseResult {
