@@ -15,6 +15,7 @@ use text::yaml::Document;
 pub mod files;
 pub mod load;
 mod of_system;
+pub(crate) mod paths;
 pub mod repeat;
 mod scalars;
 pub mod stored;
@@ -199,13 +200,15 @@ impl Default for Spec {
 }
 
 impl Spec {
-    /// Reads a spec; errors name the file, line and column.
+    /// Reads a spec and resolves its relative paths; errors name the file, line and column.
     pub fn read(path: &Path) -> Result<Self> {
         let text = settings(path)?;
-        match repeat::Repeat::of(&text, path) {
-            Some(repeat) => Ok(repeat.spec),
-            None => Self::parse(&text, &path.display().to_string()),
+        if let Some(repeat) = repeat::Repeat::of(&text, path) {
+            return Ok(repeat.spec);
         }
+        let mut spec = Self::parse(&text, &path.display().to_string())?;
+        spec.resolve_paths(path);
+        Ok(spec)
     }
 
     /// Parses a spec that came from `origin`.

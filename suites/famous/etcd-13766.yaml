@@ -1,6 +1,6 @@
 # etcd #13766: 3.5.0 notes an entry as applied before its effect is stored, so a member that is killed in between skips it.
 name: etcd-13766
-system: suites/famous/stores/etcd-guarded.yaml
+system: stores/etcd-guarded.yaml
 nodes: 3
 workloads: [ledger]
 prefill: 1MiB

@@ -64,5 +64,6 @@ pub fn smallest(run: &Path) -> Option<Smallest> {
 }
 
 pub fn write(path: &Path, spec: &Spec) -> Result<()> {
-    Ok(replace(path, serde_yaml::to_string(spec)?.as_bytes())?)
+    let text = serde_yaml::to_string(&spec.with_absolute_paths())?;
+    Ok(replace(path, text.as_bytes())?)
 }

@@ -3,6 +3,7 @@
 use super::board::{Known, control_of};
 use super::spec::{Overrides, Seeds, Suite, Test};
 use crate::campaigns::vary::{self, Axes};
+use crate::spec::paths::{resolve_field, resolve_fields};
 use crate::spec::{Span, Spec, check_name};
 use itertools::Itertools;
 use results::metrics::Metric;
@@ -189,6 +190,7 @@ impl File<'_> {
             if extras.name.is_empty() && extras.vary.is_empty() {
                 return Err(self.refuse(&entry, "name: a test needs one"));
             }
+            let fields = resolve_fields(fields, self.origin);
             let fields = self.over_file(&entry, extras.from.as_deref(), fields)?;
             tests.extend(self.tests_of(&entry, &extras, &fields)?);
             tests.extend(self.control(&entry, extras, fields)?);
@@ -225,7 +227,7 @@ impl File<'_> {
         };
         let text = crate::spec::settings(&path)
             .map_err(|error| self.refuse(entry, format!("from: {error}")))?;
-        let mut all: Mapping = yaml::parse(&text, &path.display().to_string())?;
+        let mut all = resolve_fields(yaml::parse(&text, &path.display().to_string())?, &path);
         all.retain(|field, _| !matches!(field.as_str(), Some("name" | "seed")));
         merge(&mut all, &fields);
         Ok(all)
@@ -252,7 +254,7 @@ impl File<'_> {
             .remove("release")
             .map(|release| vary::text(&release))
             .or(extras.release);
-        merge(&mut fields, &changed);
+        merge(&mut fields, &resolve_fields(changed, self.origin));
         let entry = Entry {
             called: format!("test {}", extras.name),
             path: entry.of("control"),
@@ -360,7 +362,7 @@ impl File<'_> {
         }
         let mut tests = Vec::new();
         for combination in extras.vary.combinations() {
-            let mut spec = self.document.defaults.clone();
+            let mut spec = resolve_fields(self.document.defaults.clone(), self.origin);
             merge(&mut spec, fields);
             let mut words = Vec::from_iter([extras.name.clone()]);
             for (name, value) in combination {
@@ -370,7 +372,7 @@ impl File<'_> {
                     true => name.to_owned(),
                     false => format!("settings.{name}"),
                 };
-                if !vary::assign(&mut spec, &name, value.clone()) {
+                if !vary::assign(&mut spec, &name, resolve_field(&name, value, self.origin)) {
                     return Err(refuse(format!("vary: {name}: a test has no such field")));
                 }
             }

@@ -166,7 +166,9 @@ impl SweepSpec {
     /// Reads a spec; errors name the file, line and column.
     pub fn read(path: &Path) -> Result<Self> {
         let text = crate::spec::settings(path)?;
-        Self::parse(&text, &path.display().to_string())
+        let mut spec = Self::parse(&text, &path.display().to_string())?;
+        spec.base = crate::spec::paths::resolve_fields(spec.base, path);
+        Ok(spec)
     }
 
     pub fn parse(text: &str, origin: &str) -> Result<Self> {

@@ -1,0 +1,72 @@
+//! Resolves the paths that spec, suite and sweep files contain.
+//!
+//! A relative path starts at the directory of the file that names it. Earlier releases started at the current
+//! directory, so that is tried second. Stored runs have rules of their own: see [`super::repeat`].
+
+use super::Spec;
+use serde_yaml::{Mapping, Value};
+use std::path::{Path, PathBuf};
+use systems::registry;
+
+impl Spec {
+    /// Makes the paths of a spec that was read from `file` usable from the current directory.
+    pub(super) fn resolve_paths(&mut self, file: &Path) {
+        self.system = resolve_system(&self.system, file);
+        for path in self.inventory.iter_mut().chain(&mut self.upgrade_to) {
+            *path = resolve(path, file);
+        }
+    }
+
+    /// Returns the spec with absolute paths, which mean the same wherever it is written.
+    pub(crate) fn with_absolute_paths(&self) -> Self {
+        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        let description = registry::file(&self.system).map(absolute);
+        Self {
+            system: description.map_or(self.system.clone(), |path| path.display().to_string()),
+            inventory: self.inventory.as_deref().map(absolute),
+            upgrade_to: self.upgrade_to.as_deref().map(absolute),
+            ..self.clone()
+        }
+    }
+}
+
+/// Resolves the paths among the spec fields that were read from `file`.
+pub(crate) fn resolve_fields(mut fields: Mapping, file: &Path) -> Mapping {
+    for (name, value) in &mut fields {
+        *value = resolve_field(name.as_str().unwrap_or_default(), value, file);
+    }
+    fields
+}
+
+/// Returns the value of a spec field, resolved if it is a path.
+pub(crate) fn resolve_field(name: &str, value: &Value, file: &Path) -> Value {
+    match (name, value.as_str()) {
+        ("system", Some(system)) => resolve_system(system, file).into(),
+        ("inventory" | "upgrade_to", Some(path)) => {
+            resolve(Path::new(path), file).display().to_string().into()
+        }
+        _ => value.clone(),
+    }
+}
+
+fn resolve_system(system: &str, file: &Path) -> String {
+    let description = registry::file(system).map(|path| resolve(path, file));
+    description.map_or(system.to_owned(), |path| path.display().to_string())
+}
+
+fn resolve(path: &Path, file: &Path) -> PathBuf {
+    let beside_file = file.parent().unwrap_or(Path::new("")).join(path);
+    let from_current = path.canonicalize().ok();
+    match beside_file.canonicalize().ok() {
+        // The same file keeps its spelling, by which comparisons and suite histories recognize a system.
+        Some(found) if Some(&found) == from_current.as_ref() => path.to_owned(),
+        // `system: etcd.yaml` in `specs/etcd.yaml` does not mean the spec itself.
+        Some(found)
+            if from_current.is_some() && file.canonicalize().is_ok_and(|own| own == found) =>
+        {
+            path.to_owned()
+        }
+        None if from_current.is_some() => path.to_owned(),
+        _ => beside_file,
+    }
+}

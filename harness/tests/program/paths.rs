@@ -1,0 +1,84 @@
+//! Relative paths in spec, suite and sweep files.
+
+use crate::workplace::Workplace;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+const STORE: &str = "system: store\nport: 1\nserver: {start: [sleep, 600]}\n\
+                     operations: {read: {get: /}, write: {get: /}, cas: {get: /}}";
+const FIELDS: &str = "workloads: [register], env: loopback";
+
+fn plan(place: &Workplace, command: &str, file: &str) -> (i32, String) {
+    let (code, stdout, stderr) = place.run(&[command, file, "--plan"]);
+    (code, stdout + &stderr)
+}
+
+#[test]
+fn a_path_starts_at_the_file_that_names_it_or_else_at_the_current_directory() {
+    let place = Workplace::new();
+    fs::create_dir_all(place.dir.path().join("tests/specs")).unwrap();
+    place.write("tests/beside.yaml", STORE);
+    place.write("current.yaml", STORE);
+    place.write("tests/both.yaml", STORE);
+    place.write("both.yaml", "not a description");
+    for system in ["beside.yaml", "current.yaml", "both.yaml", "missing.yaml"] {
+        let test = format!("{FIELDS}, nemesis: [kill]");
+        let suite = format!("name: s\ndefaults: {{{test}}}\n");
+        for (command, text) in [
+            ("test", format!("{{system: {system}, {test}}}")),
+            (
+                "suite",
+                format!("{suite}tests: [{{name: a, system: {system}}}]"),
+            ),
+            ("suite", format!("{suite}vary: {{system: [{system}]}}")),
+            (
+                "suite",
+                format!("name: s\ndefaults: {{system: {system}, {test}}}\ntests: [{{name: a}}]"),
+            ),
+            (
+                "sweep",
+                format!("base: {{system: {system}, {FIELDS}}}\nscenarios: [kill-all]"),
+            ),
+        ] {
+            place.write("tests/file.yaml", &text);
+            let (code, output) = plan(&place, command, "tests/file.yaml");
+            if system == "missing.yaml" {
+                assert!(output.contains("tests/missing.yaml"), "{text}\n{output}");
+            } else {
+                assert_eq!(code, 0, "{text}\n{output}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_path_in_an_included_spec_starts_at_that_spec() {
+    let place = Workplace::new();
+    fs::create_dir_all(place.dir.path().join("tests/specs")).unwrap();
+    place.write("tests/specs/store.yaml", STORE);
+    place.write(
+        "tests/specs/a.yaml",
+        &format!("{{system: store.yaml, {FIELDS}, nemesis: [kill]}}"),
+    );
+    place.write(
+        "tests/suite.yaml",
+        "name: s\ntests: [{name: a, from: specs/a.yaml}]",
+    );
+    let (code, output) = plan(&place, "suite", "tests/suite.yaml");
+    assert_eq!(code, 0, "{output}");
+}
+
+#[test]
+fn the_famous_bugs_are_found_from_any_directory() {
+    let suite = concat!(env!("CARGO_MANIFEST_DIR"), "/../suites/famous-bugs.yaml");
+    let place = Workplace::new();
+    fs::create_dir_all(place.dir.path().join("releases/etcd-3.5.0")).unwrap();
+    let etcd = place.write("releases/etcd-3.5.0/etcd", "#!/bin/sh\necho 3.5.0\n");
+    fs::set_permissions(etcd, fs::Permissions::from_mode(0o755)).unwrap();
+    // This test has a description of its own.
+    let (code, stdout, stderr) = place.run(&["suite", suite, "--only", "etcd-13766", "--plan"]);
+    assert!(
+        code == 0 && stdout.contains("etcd-13766"),
+        "{stdout}{stderr}"
+    );
+}
