@@ -168,3 +168,53 @@ fn shards_go_on_from_their_old_folder_and_from_their_old_archive() {
         assert_eq!(server.get("list").as_deref(), list, "{}", folder.display());
     }
 }
+
+#[test]
+fn merged_log_objects_and_a_named_restore_point_are_restored() {
+    let _turn = alone();
+    let dir = tempfile::tempdir().unwrap();
+    let archive = copy("third/archive", dir.path());
+    // A restore asks the archived addresses whether the cluster is running. The original port is not this test's own.
+    let cluster = "1605eb4cf30ffc3f";
+    let servers = archive.join(cluster).join("servers");
+    let addresses = fs::read_to_string(&servers).unwrap();
+    let addresses = addresses.replace("127.0.0.1:7811", &free_address().to_string());
+    fs::write(servers, addresses).unwrap();
+    let archive = archive.to_str().unwrap();
+    let run = |arguments: &[&str]| {
+        let output = strata(arguments).output().unwrap();
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let verified = run(&["archive", "verify", archive]);
+    assert!(
+        verified.contains("259 objects, up to entry 515"),
+        "{verified}"
+    );
+    let listed = run(&["archive", "ls", archive]);
+    assert!(listed.contains("after-100: index 101"), "{listed}");
+
+    for (target, appends) in [
+        (&["--point", "after-100"][..], 100),
+        // Inside the merged object, after it, and after the last checkpoint.
+        (&["--cluster", cluster, "--to", "201"], 200),
+        (&["--cluster", cluster, "--to", "301"], 300),
+        (&["--cluster", cluster], 513),
+    ] {
+        let restored = dir.path().join(format!("restored-{appends}"));
+        let restore = [
+            "restore",
+            "--from",
+            archive,
+            "--out",
+            restored.to_str().unwrap(),
+        ];
+        run(&[&restore, target].concat());
+        let server = Server::start(1, &restored, &[free_address()]);
+        let list: String = (1..=appends).map(|n| format!("{n} ")).collect();
+        assert_eq!(server.get("list"), Some(list), "{target:?}");
+    }
+
+    run(&["archive", "release", archive, "after-100"]);
+    assert!(!run(&["archive", "ls", archive]).contains("after-100"));
+}

@@ -4,6 +4,10 @@ use crate::kept::{self, CUT_SHORT, NIGHT, OTHER_RUN, RUN, SUITE, SWEEP};
 use crate::workplace::Workplace;
 use serde_json::Value;
 use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Stdio};
+use std::time::Duration;
 
 fn place() -> Workplace {
     let place = Workplace::new();
@@ -186,4 +190,253 @@ fn every_kind_of_folder_of_8ebd162_opens_and_goes_on() {
     assert_eq!(code, 0, "{stdout}{stderr}");
     let answer = "checkpoint.every=2300 meets RTO 2.00 s and RPO 0.";
     assert!(stdout.contains(answer), "{stdout}");
+}
+
+/// The directories that commit 7a924fa wrote.
+mod third {
+    pub const RUN: &str = "run/20261225T213846Z-5";
+    pub const DISK_FULL: &str = "disk-full/20261225T213854Z-6";
+    pub const SWEEP: &str = "sweep/small/20261225T213904Z-7";
+    pub const TUNING: &str = "tune/strata/20261225T214005Z-8";
+    pub const FINISHED_SUITE: &str = "suites/small/20261225T213910Z";
+    pub const KILLED_SUITE: &str = "suites/small/20261225T213913Z";
+    pub const KILLED_COMPARISON: &str = "compare-20261225T213916Z-9";
+}
+
+fn third_place() -> Workplace {
+    let place = Workplace::new();
+    kept::copy_third_to(&place.dir.path().join("runs"));
+    place
+}
+
+/// Runs a command that must exit with 0, and returns its standard output.
+fn succeed(place: &Workplace, args: &[&str]) -> String {
+    let (code, stdout, stderr) = place.run(args);
+    assert_eq!(code, 0, "{args:?}: {stdout}{stderr}");
+    stdout
+}
+
+/// Asserts that every value of `before` is unchanged in `after`. Objects may have gained fields.
+fn assert_preserved(before: &Value, after: &Value, path: &str) {
+    match (before, after) {
+        (Value::Object(fields), Value::Object(_)) => {
+            for (name, value) in fields {
+                assert_preserved(value, &after[name], &format!("{path}.{name}"));
+            }
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            for (index, (old, new)) in old.iter().zip(new).enumerate() {
+                assert_preserved(old, new, &format!("{path}[{index}]"));
+            }
+        }
+        // Without serde_json's `float_roundtrip`, parsing may change the last digit.
+        (Value::Number(old), Value::Number(new)) if old.is_f64() => {
+            let (old, new) = (old.as_f64().unwrap(), new.as_f64().unwrap());
+            assert!(
+                (new - old).abs() <= old.abs() * 1e-12,
+                "{path}: {old} became {new}"
+            );
+        }
+        _ => assert_eq!(after, before, "{path}"),
+    }
+}
+
+#[test]
+fn runs_of_7a924fa_keep_their_metrics_and_a_stop_at_a_full_disk_is_excused() {
+    let place = third_place();
+    for (run, old_verdict, log_patterns_excused) in
+        [(third::RUN, "valid", 0), (third::DISK_FULL, "invalid", 1)]
+    {
+        let (before, directory) = (results(&place, run), format!("runs/{run}"));
+        assert_eq!(before["valid"], old_verdict);
+        assert_eq!(before["checks"]["log-patterns"]["valid"], old_verdict);
+
+        // The described store needs Python to run, but not to be analysed.
+        let output = place
+            .command(&["analyze", &directory, "-q"])
+            .env("PATH", "")
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        let after = results(&place, run);
+        assert_eq!(after["valid"], "valid");
+        for part in [
+            "seed",
+            "ops",
+            "latency",
+            "availability",
+            "rto",
+            "rpo",
+            "faults",
+            "onset",
+            "checkpoints",
+            "gates",
+            "marks",
+            "method",
+        ] {
+            assert_preserved(&before[part], &after[part], &format!("{run}: {part}"));
+        }
+        for name in before["checks"].as_object().unwrap().keys() {
+            assert_eq!(after["checks"][name]["valid"], "valid", "{run}: {name}");
+        }
+        assert_eq!(before["checks"]["replicas"]["valid"], "valid");
+        assert_preserved(
+            &before["checks"]["replicas"],
+            &after["checks"]["replicas"],
+            "replicas",
+        );
+        let excused = after["checks"]["log-patterns"]["excused"].as_u64();
+        assert_eq!(excused.unwrap_or(0), log_patterns_excused, "{run}");
+
+        let page = succeed(&place, &["report", &directory]);
+        let page = fs::read_to_string(place.dir.path().join(page.trim())).unwrap();
+        assert!(page.contains("VALID") && !page.contains("INVALID"), "{run}");
+    }
+}
+
+#[test]
+fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
+    let place = third_place();
+    let (sweep, tuning) = (
+        results(&place, third::SWEEP),
+        results(&place, third::TUNING),
+    );
+    for directory in [third::SWEEP, third::TUNING] {
+        fs::remove_file(
+            place
+                .dir
+                .path()
+                .join("runs")
+                .join(directory)
+                .join("results.json"),
+        )
+        .unwrap();
+    }
+
+    let directory = format!("runs/{}", third::SWEEP);
+    succeed(&place, &["sweep", &directory, "--report"]);
+    assert_preserved(&sweep, &results(&place, third::SWEEP), "sweep");
+    // A sweep refuses to resume with another version of strata, so forget which one began it. It has no runs left to make.
+    let header = place.dir.path().join(&directory).join("sweep.json");
+    let mut begun: Value = serde_json::from_slice(&fs::read(&header).unwrap()).unwrap();
+    begun["program"] = Value::Null;
+    fs::write(header, begun.to_string()).unwrap();
+    succeed(&place, &["sweep", &directory, "-q"]);
+    assert_preserved(
+        &sweep["findings"],
+        &results(&place, third::SWEEP)["findings"],
+        "findings",
+    );
+
+    // No trial fits into this time.
+    succeed(
+        &place,
+        &["tune", &format!("runs/{}", third::TUNING), "--for", "1s"],
+    );
+    let after = results(&place, third::TUNING);
+    for part in ["outcome", "sentence", "answer", "effects", "trials"] {
+        assert_preserved(&tuning[part], &after[part], part);
+    }
+}
+
+#[test]
+fn a_suite_and_a_comparison_of_7a924fa_are_resumed() {
+    let place = third_place();
+    let read = |directory: &str, file: &str| {
+        fs::read_to_string(place.dir.path().join("runs").join(directory).join(file)).unwrap()
+    };
+    let journals = [
+        (third::KILLED_SUITE, "suite.jsonl"),
+        (third::KILLED_COMPARISON, "rounds.jsonl"),
+    ];
+    let before = journals.map(|(directory, file)| read(directory, file));
+
+    place.write(
+        "small.yaml",
+        "{name: small, seed: 5, defaults: {system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 40, min_ops: 10, \
+         prefill: 0B}, tests: [{name: calm}, {name: other}]}",
+    );
+    succeed(&place, &["suite", "small.yaml", "--resume", "-q"]);
+    assert_eq!(
+        results(&place, third::KILLED_SUITE)["outcome"],
+        results(&place, third::FINISHED_SUITE)["outcome"]
+    );
+    assert_eq!(read("suites/small", "history.jsonl").lines().count(), 4);
+
+    let stdout = succeed(
+        &place,
+        &["compare", &format!("runs/{}", third::KILLED_COMPARISON)],
+    );
+    assert!(stdout.contains("2 and 2 runs"), "{stdout}");
+
+    for ((directory, file), before) in journals.into_iter().zip(before) {
+        let after = read(directory, file);
+        assert!(after.starts_with(&before), "{file}: {after}");
+        assert_eq!(
+            (before.lines().count(), after.lines().count()),
+            (1, 2),
+            "{file}"
+        );
+    }
+}
+
+/// A child process that is killed when dropped.
+struct KillOnDrop(Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn directories_of_7a924fa_are_served_with_their_stored_verdicts() {
+    let place = third_place();
+    let mut serve = place.command(&["serve", "--listen", "127.0.0.1:0", "--json"]);
+    let mut server = KillOnDrop(serve.stdout(Stdio::piped()).spawn().unwrap());
+    let line = BufReader::new(server.0.stdout.as_mut().unwrap())
+        .lines()
+        .next();
+    let started: Value = serde_json::from_str(&line.unwrap().unwrap()).unwrap();
+    let address = started["url"]
+        .as_str()
+        .unwrap()
+        .trim_start_matches("http://")
+        .trim_end_matches('/');
+
+    let (run, suite) = (third::RUN, third::FINISHED_SUITE);
+    for (path, expected) in [
+        (format!("/run/{run}"), "7 checks passed through 1 fault"),
+        (format!("/run/{}", third::DISK_FULL), "INVALID"),
+        (format!("/collection/{}", third::SWEEP), "1 run"),
+        (format!("/collection/{}", third::TUNING), "1 run"),
+        (
+            format!("/collection/{suite}"),
+            "other/20261225T213911Z-658088820",
+        ),
+        (
+            format!("/collection/{}", third::KILLED_SUITE),
+            "other, seed 658088820",
+        ),
+        (
+            format!("/run/{}/a/20261225T213916Z-9", third::KILLED_COMPARISON),
+            "VALID",
+        ),
+        (format!("/compare?base={run}&new={run}"), "throughput.ok"),
+    ] {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream
+            .set_read_timeout(Some(Duration::from_secs(60)))
+            .unwrap();
+        let request =
+            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(
+            response.starts_with("HTTP/1.1 200") && response.contains(expected),
+            "{path} lacks {expected}: {response}"
+        );
+    }
 }

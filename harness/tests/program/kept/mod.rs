@@ -21,6 +21,13 @@ pub fn copy_second_to(runs: &Path) {
     copy_store("second", runs);
 }
 
+/// Copies what commit 7a924fa wrote: a run with a replica comparison, a run of a described store that stops at a full disk,
+/// a sweep, a tuning by restarts, two suite runs of which the second was killed, and a comparison that was killed after one
+/// round. Paths are made relative, and the runs inside of campaigns keep only `spec.yaml` and `results.json`.
+pub fn copy_third_to(runs: &Path) {
+    copy_store("third", runs);
+}
+
 fn copy_store(store: &str, runs: &Path) {
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/kept");
     copy(&kept.join(store), runs);
