@@ -124,7 +124,7 @@ impl Disk {
         self.served.set_writeback_delay(delay);
     }
 
-    /// Makes everything written so far durable, as if the store had been installed long ago.
+    /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
     pub fn finish_setup(&self) {
         // This also makes the kernel hand over changes to mapped memory.
         self.forget_cached();

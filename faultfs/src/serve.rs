@@ -127,9 +127,15 @@ impl Served {
         self.activity.lock().clone()
     }
 
-    /// Writes every file back, and counts later writes separately.
+    /// Writes back the files that the setup has finished with, and counts later writes separately. A file that is still open
+    /// for writing, such as a journal, is the running server's to sync.
     pub fn finish_setup(&self) {
-        for number in self.files() {
+        let open = Vec::from_iter(self.open.lock().values().cloned());
+        let is_in_use = |number: &u64| {
+            let mut handles = open.iter().filter(|open| open.number == *number);
+            handles.any(|open| is_writable(&open.file))
+        };
+        for number in self.files().into_iter().filter(|number| !is_in_use(number)) {
             let content = self.tree.lock().content(number);
             if let Some(content) = content {
                 content.lock().unsynced.write_back();
@@ -543,6 +549,11 @@ fn attributes(number: u64, found: &Metadata) -> io::Result<FileAttr> {
 }
 
 /// As a program wants a file opened, but for what the kernel does itself. What is written has to be read first.
+fn is_writable(file: &File) -> bool {
+    let flags = nix::fcntl::fcntl(file, nix::fcntl::FcntlArg::F_GETFL);
+    flags.is_ok_and(|flags| flags & libc::O_ACCMODE != libc::O_RDONLY)
+}
+
 fn options(flags: OpenFlags) -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true);

@@ -1,8 +1,9 @@
 //! What must not stand in a server's log: panics, failed assertions, broken memory.
 //!
 //! A server may die of such a line and be back before any client notices, or go on with a thread less. So
-//! the lines are searched for, whatever was broken at the time: no fault excuses a bug. Patterns are
-//! plain texts, searched for as they are; [`LogPatterns::except`] names lines that are harmless.
+//! the logs are searched. Patterns are plain substrings. [`LogPatterns::except`] names lines that are always
+//! harmless, and [`LogSearch::read_except`] lets the caller excuse single lines, such as a deliberate stop
+//! at an injected disk error.
 
 use crate::verdict::Verdict;
 use serde_json::json;
@@ -58,6 +59,7 @@ pub struct LogSearch<'p> {
     first: Option<Match>,
     files: u64,
     lines: u64,
+    excused: u64,
 }
 
 /// A line that matched.
@@ -102,6 +104,7 @@ impl LogPatterns {
             first: None,
             files: 0,
             lines: 0,
+            excused: 0,
         }
     }
 
@@ -120,7 +123,19 @@ impl LogPatterns {
 
 impl LogSearch<'_> {
     /// Reads a log to its end. Lines need not be text, nor short.
-    pub fn read(&mut self, node: &str, file: &str, mut log: impl BufRead) -> io::Result<()> {
+    pub fn read(&mut self, node: &str, file: &str, log: impl BufRead) -> io::Result<()> {
+        self.read_except(node, file, log, |_, _, _| false)
+    }
+
+    /// Like [`read`](Self::read), but a matching line is only counted as `excused` if `is_excused` returns true for its
+    /// number (from 1), the category of the pattern and its text.
+    pub fn read_except(
+        &mut self,
+        node: &str,
+        file: &str,
+        mut log: impl BufRead,
+        is_excused: impl Fn(u64, &str, &str) -> bool,
+    ) -> io::Result<()> {
         self.files += 1;
         let mut line = Vec::new();
         for number in 1.. {
@@ -135,6 +150,10 @@ impl LogSearch<'_> {
             self.lines += 1;
             let text = String::from_utf8_lossy(&line);
             if let Some(what) = self.patterns.find(&text) {
+                if is_excused(number, what, &text) {
+                    self.excused += 1;
+                    continue;
+                }
                 let text = text.trim_end().chars().take(SHOWN_CHARS).collect();
                 self.note(Match {
                     what: what.to_owned(),
@@ -174,7 +193,8 @@ impl LogSearch<'_> {
         let verdict = verdict
             .with("files", self.files)
             .with("lines", self.lines)
-            .with("matches", count);
+            .with("matches", count)
+            .with("excused", self.excused);
         match lines.is_empty() {
             true => verdict,
             false => verdict.with("found", json!(lines)),
@@ -195,10 +215,16 @@ impl Match {
             1 => String::new(),
             n => format!(" ({n} such lines)"),
         };
-        format!(
-            "the log of {node} tells of a {what} ({file}, line {line}): {}{more}",
-            text.trim()
-        )
+        let what = match what.as_str() {
+            "assertion" => "failed assertion",
+            "memory" => "memory error",
+            "race" => "data race",
+            "fatal" => "fatal error",
+            "forbidden" => "forbidden message",
+            other => other,
+        };
+        let text = text.trim();
+        format!("{node} logged a {what} ({file}:{line}): {text}{more}")
     }
 }
 
@@ -235,7 +261,7 @@ mod tests {
         let verdict = search(&LogPatterns::standard(), log);
         assert_eq!(
             verdict.reason,
-            "the log of n1 tells of a panic (server.log, line 2): thread 'main' panicked at src/log.rs:7:5:"
+            "n1 logged a panic (server.log:2): thread 'main' panicked at src/log.rs:7:5:"
         );
         assert_eq!(verdict.details["found"]["panic"][0]["line"], json!(2));
     }

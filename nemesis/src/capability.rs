@@ -4,7 +4,7 @@
 
 use crate::definition::Need;
 use crate::{Error, Kind, PlannedFault, Result};
-use systems::{Admin, System};
+use systems::{Admin, Servers, System};
 use testbed::{Environment, environments};
 
 /// What matters to faults of the place where they are to happen.
@@ -122,7 +122,9 @@ fn why_not(kind: Kind, place: &Surroundings, system: &dyn System) -> Option<Stri
     }
     let least = kind.definition().least_nodes;
     if nodes < least {
-        return Some(format!("it needs {least} nodes, there are {nodes}"));
+        return Some(format!(
+            "it needs {least} nodes, there are {nodes}; use --nodes {least}"
+        ));
     }
     let missed = |need: &Need| missing(*need, place, system);
     kind.definition().needs.iter().find_map(missed)
@@ -139,7 +141,7 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         ),
         Need::Links => (
             place.cuts,
-            format!("environment {env} has no links that can be cut"),
+            format!("environment {env} has no links that can be cut; use --env netns"),
         ),
         Need::ShapedLinks => return place.no_shapes.clone(),
         Need::HeldLinks => (
@@ -148,7 +150,9 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         ),
         Need::Maintenance => (
             !system.maintenance().is_empty(),
-            format!("system {name} names no tasks under `upkeep`"),
+            format!(
+                "system {name} names no tasks under `upkeep`; add one to its description (docs/your-store.md)"
+            ),
         ),
         Need::OwnClocks => {
             let preloaded = system.program().filter(|_| !place.reboots);
@@ -169,28 +173,41 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
                 "nodes of environment {env} are no machines of their own; those of ssh and vagrant are"
             ),
         ),
-        Need::CompactedLog => (
-            system
-                .monitor()
-                .is_some_and(|monitor| monitor.tells_log_start()),
-            format!("system {name} does not say how far its log goes back"),
-        ),
+        Need::CompactedLog => return missing_log_status(system),
         Need::Admin => (
             system.admin().is_some(),
-            format!("system {name} can't be told to hand over or to change its members"),
+            format!(
+                "system {name} has no request that transfers leadership; add `server.transfer` to its description \
+                 (docs/your-store.md)"
+            ),
         ),
         Need::Members => (
             system.admin().is_some_and(Admin::changes_members),
-            format!("system {name} can't be told to hand over or to change its members"),
+            format!(
+                "shakedown cannot add or remove members of {name}, and a description cannot express that; leave this \
+                 fault out, or write an adapter (docs/extending.md)"
+            ),
         ),
         Need::UnsyncedLoss => (
             system.guarantees().kill_loses_unsynced || place.no_disks.is_none(),
             format!(
-                "a kill of {name} loses nothing that it wrote, and {}; for strata, set disk=power-loss",
-                place.no_disks.as_deref().unwrap_or_default()
+                "a kill of {name} loses nothing that it wrote, and {}{}",
+                place.no_disks.as_deref().unwrap_or_default(),
+                if name == systems::strata::NAME {
+                    "; or use --set disk=power-loss"
+                } else {
+                    ""
+                }
             ),
         ),
         Need::Disks => return place.no_disks.clone(),
+        Need::Release if system.servers().and_then(Servers::releases).is_none() => (
+            false,
+            format!(
+                "the server program of {name} cannot be replaced during a run; to upgrade a store, describe it \
+                 without `image` or `root`"
+            ),
+        ),
         Need::Release => (
             system
                 .servers()
@@ -200,10 +217,15 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         ),
         Need::Archive => (
             system.archive().is_some(),
-            format!("system {name} keeps no archive that it could come back from"),
+            format!(
+                "system {name} keeps no archive that it could come back from; only strata does"
+            ),
         ),
         Need::ArchiveDisk => match system.archive() {
-            None => (false, format!("system {name} keeps no archive")),
+            None => (
+                false,
+                format!("system {name} keeps no archive; only strata does"),
+            ),
             Some(archive) if !archive.is_in_run() => (
                 false,
                 format!(
@@ -215,6 +237,26 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         },
     };
     (!there).then_some(otherwise)
+}
+
+/// Explains which status fields `lag` needs and the system does not report.
+fn missing_log_status(system: &dyn System) -> Option<String> {
+    let (name, monitor) = (system.name(), system.monitor());
+    if monitor.is_some_and(|monitor| monitor.tells_log_start()) {
+        return None;
+    }
+    let fields = monitor.map(|monitor| monitor.missing_log_fields());
+    Some(match fields.filter(|fields| !fields.is_empty()) {
+        Some(fields) => format!(
+            "the status of {name} has no `{}`; add {} under `server.status.tells` (docs/your-store.md)",
+            fields.join("`, `"),
+            if fields.len() == 1 { "it" } else { "them" }
+        ),
+        None => format!(
+            "system {name} does not report where its log begins; its adapter needs a monitor that does \
+             (docs/extending.md)"
+        ),
+    })
 }
 
 #[cfg(test)]
@@ -255,8 +297,7 @@ mod tests {
         assert_eq!(
             refusal(&[Kind::PowerLoss, Kind::DiskFull], &cluster),
             format!(
-                "fault `power-loss` can't be had: a kill of fake loses nothing that it wrote, and {NO_DISKS}; \
-                 for strata, set disk=power-loss\n\
+                "fault `power-loss` can't be had: a kill of fake loses nothing that it wrote, and {NO_DISKS}\n\
                  fault `disk-full` can't be had: {NO_DISKS}"
             )
         );
@@ -276,21 +317,28 @@ mod tests {
         );
         assert_eq!(
             refusal(&Kind::DEFAULT, &cluster),
-            "fault `partition` can't be had: environment fake has no links that can be cut\n\
-             fault `lag` can't be had: it needs 3 nodes, there are 2"
+            "fault `partition` can't be had: environment fake has no links that can be cut; use --env netns\n\
+             fault `lag` can't be had: it needs 3 nodes, there are 2; use --nodes 3"
         );
     }
 
     #[test]
-    fn a_system_that_can_t_be_told_to_change_is_refused_by_name() {
+    fn a_refusal_names_the_ability_that_is_missing_and_no_other() {
         let cluster = FakeCluster::new(3);
         assert_eq!(refusal(&[Kind::Transfer, Kind::Members], &cluster), "");
-        cluster.break_with(Fault::NoAdmin);
+        cluster.break_with(Fault::FixedMembers);
         assert_eq!(
             refusal(&[Kind::Transfer, Kind::Members], &cluster),
-            "fault `transfer` can't be had: system fake can't be told to hand over or to change its members\n\
-             fault `members` can't be had: system fake can't be told to hand over or to change its members"
+            "fault `members` can't be had: shakedown cannot add or remove members of fake, and a description cannot \
+             express that; leave this fault out, or write an adapter (docs/extending.md)"
         );
+        cluster.break_with(Fault::NoAdmin);
+        assert_eq!(
+            refusal(&[Kind::Transfer], &cluster),
+            "fault `transfer` can't be had: system fake has no request that transfers leadership; add \
+             `server.transfer` to its description (docs/your-store.md)"
+        );
+        assert!(refusal(&[Kind::Upgrade], &cluster).contains("cannot be replaced during a run"));
     }
 
     #[test]
@@ -310,7 +358,7 @@ mod tests {
         cluster.break_with(Fault::NoArchive);
         assert_eq!(
             refusal(&[Kind::LoseEverything], &cluster),
-            "fault `lose-everything` can't be had: system fake keeps no archive that it could come back from"
+            "fault `lose-everything` can't be had: system fake keeps no archive that it could come back from; only strata does"
         );
     }
 

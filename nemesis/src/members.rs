@@ -9,16 +9,17 @@
 
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
-use crate::lag::installed;
 use crate::names::named;
 use crate::plan::Variant;
 use crate::schedule::Schedule;
+use crate::snapshots::SnapshotCounter;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_of, servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
+use parking_lot::Mutex;
 use serde_json::json;
 use std::time::Duration;
 use systems::ServerStatus;
@@ -70,8 +71,7 @@ struct Out {
     node: NodeId,
     /// Noted before its data is removed.
     wiped: bool,
-    /// What it had received in its life, while it had one.
-    images: u64,
+    snapshots: Mutex<SnapshotCounter>,
 }
 
 /// What changes are drawn from: each with whom it is done to.
@@ -117,9 +117,9 @@ impl Nemesis for Members {
             await_discarded(ctx, &node).await?;
         }
         let view = View::take(ctx).await;
-        let status = view.status(&node);
+        let baseline = view.status(&node).cloned().unwrap_or_default();
         let out = self.out.insert(Out {
-            images: status.map(installed).unwrap_or_default(),
+            snapshots: Mutex::new(SnapshotCounter::new(&baseline)),
             node: node.clone(),
             wiped: false,
         });
@@ -134,6 +134,7 @@ impl Nemesis for Members {
         if self.change == Change::Replace {
             ctx.servers()?.processes().stop(&node).await?;
             out.wiped = true;
+            out.snapshots = Mutex::new(SnapshotCounter::new(&ServerStatus::default()));
             ctx.servers()?.wipe(&node).await?;
             proof.insert("data".into(), json!("removed"));
             proof.insert("log_reaches_back_to".into(), json!(status.first_index));
@@ -170,12 +171,11 @@ impl Out {
     /// Waits until the server has what was committed, and has got it in the way that it must; says what it
     /// says then, and how many images it took.
     async fn await_return(&self, ctx: &Context, commit: u64) -> Result<(ServerStatus, u64)> {
-        let had = if self.wiped { 0 } else { self.images };
         let node = &self.node;
         let returned = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
             let silent = || Error::Failed(format!("{node} does not answer after it was added"));
             let status = view.status(node).ok_or_else(silent)?;
-            let images = installed(status).saturating_sub(had);
+            let images = self.snapshots.lock().observe(status);
             match status.applied >= Some(commit) && (images > 0 || !self.wiped) {
                 true => Ok((status.clone(), images)),
                 false => Err(Error::Failed(format!(

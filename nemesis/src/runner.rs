@@ -1,19 +1,18 @@
 //! Follows a plan: each fault written down before and after, each bounded, and in the end everything healed whatever
 //! happened. Faults that overlap are a `group`; between two groups the cluster gets time to become whole. `aiming` finds the
-//! moment and the nodes of a fault, `injection` takes it from there to its healing, `crashes` watches the servers meanwhile.
+//! moment and the nodes of a fault, `injection` takes it from there to its healing, and a [`Supervisor`] watches the servers.
 //!
 //! A fault that fails is recorded and the run goes on; what of it could not be healed is tried again before the next
-//! one. A server that ends without our doing is recorded as `unexpected-exit`, which condemns the run, or as `host-lost`
-//! if its machine ended it, and started again so that the rest can be seen.
+//! one. A server that exits unexpectedly is recorded as `unexpected-exit`, or as `host-lost` if it went down with its
+//! machine, and is restarted so that the run can continue.
 
 mod aiming;
-mod crashes;
 mod group;
 mod injection;
 
 use crate::context::Context;
 use crate::view::View;
-use crate::{Error, FaultJournal, Plan, PlannedFault, Result, Target};
+use crate::{Error, FaultJournal, Plan, PlannedFault, Result, Supervisor, Target};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
 use group::{Group, Stage};
@@ -38,6 +37,11 @@ const TURN_PAUSE: Duration = Duration::from_millis(2);
 const WATCH_PAUSE: Duration = Duration::from_millis(200);
 /// For healing what could not be healed before, between faults.
 const RETRY_LIMIT: Duration = Duration::from_secs(5);
+/// The same at the end of a run in which a server is known not to recover.
+const ABANDONED_RETRY_LIMIT: Duration = Duration::from_secs(1);
+
+/// Part of the error of a fault that failed halfway and may still be in force.
+pub const NOT_UNDONE: &str = "could not be undone";
 
 /// Told of every step as it happens. A step is on the disk before it is told.
 pub trait Observer: Send {
@@ -48,10 +52,15 @@ pub trait Observer: Send {
     fn is_steady(&mut self) -> bool {
         true
     }
+    /// Returns a reason to postpone the next fault, such as a server that seems stuck: another fault would repair it or
+    /// obscure the cause. The observer must bound the delay.
+    fn postpones(&mut self) -> Option<String> {
+        None
+    }
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
 }
 
-/// A server that ended without our doing.
+/// A server that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct UnexpectedExit {
     pub node: NodeId,
@@ -95,9 +104,22 @@ pub async fn run(
     stop: watch::Receiver<bool>,
     observer: &mut dyn Observer,
 ) -> Summary {
+    run_supervised(plan, ctx, journal, stop, observer, &Supervisor::default()).await
+}
+
+/// Like [`run`], with a supervisor that the caller can query meanwhile and keep polling afterwards.
+pub async fn run_supervised(
+    plan: &Plan,
+    ctx: &Context,
+    journal: &FaultJournal,
+    stop: watch::Receiver<bool>,
+    observer: &mut dyn Observer,
+    supervisor: &Supervisor,
+) -> Summary {
     let mut started = ctx.node_ids();
     started.retain(|node| ctx.process(node).is_some());
     let last_number = plan.faults.iter().map(|fault| fault.number).max();
+    supervisor.reserve_fault_numbers(last_number.unwrap_or(0));
     let run = Run {
         plan,
         ctx,
@@ -108,7 +130,7 @@ pub async fn run(
         last_hit: Mutex::default(),
         started,
         unhealed: Mutex::default(),
-        extra: last_number.unwrap_or(0).into(),
+        supervisor,
         summary: Mutex::new(Summary {
             replay: plan.faults.clone(),
             planned: plan.faults.len(),
@@ -136,8 +158,7 @@ struct Run<'a> {
     started: Vec<NodeId>,
     /// Tried again before the next fault and at the end.
     unhealed: Mutex<Vec<Injection<'a>>>,
-    /// The number of the last record that belongs to no planned fault. Held by whoever looks for crashes.
-    extra: tokio::sync::Mutex<u32>,
+    supervisor: &'a Supervisor,
     summary: Mutex<Summary>,
 }
 
@@ -165,11 +186,23 @@ impl<'a> Run<'a> {
             if self.wait(planned.max(earliest), None).await? == Go::Stop {
                 break;
             }
+            if self.postpone().await? == Go::Stop {
+                break;
+            }
             for (left, error) in self.retry(Some(RETRY_LIMIT)).await? {
                 tracing::warn!(fault = left.fault.number, %error, "still not healed");
                 self.unhealed.lock().push(left);
             }
             let Some(before) = self.settle(fault).await? else {
+                break;
+            };
+            // A server may have turned out to be stuck while the cluster was settling.
+            let is_postponed = self.observer.lock().postpones().is_some();
+            let before = if !is_postponed {
+                before
+            } else if self.postpone().await? == Go::On {
+                View::take(self.ctx).await
+            } else {
                 break;
             };
             self.run_group(faults, before).await?;
@@ -187,6 +220,20 @@ impl<'a> Run<'a> {
         // The last fault's recovery belongs to the run as well.
         self.wait(earliest, None).await?;
         Ok(())
+    }
+
+    /// Waits for as long as the observer postpones the next fault.
+    async fn postpone(&self) -> Result<Go> {
+        let Some(why) = self.observer.lock().postpones() else {
+            return Ok(Go::On);
+        };
+        self.observer.lock().waiting(&why);
+        while self.wait(Instant::now() + SETTLE_PAUSE, None).await? == Go::On {
+            if self.observer.lock().postpones().is_none() {
+                return Ok(Go::On);
+            }
+        }
+        Ok(Go::Stop)
     }
 
     /// Waits until the cluster is whole and looks at it; nothing when the run is to stop.
@@ -292,9 +339,24 @@ impl<'a> Run<'a> {
         }
     }
 
+    async fn restart_crashed(&self, group: Option<&Group<'_>>) -> Result<()> {
+        let started = &self.started;
+        let watched =
+            |id: &NodeId| started.contains(id) && !group.is_some_and(|group| group.may_end(id));
+        let polled = self.supervisor.poll(self.ctx, self.journal, &watched);
+        for (record, exit) in polled.await? {
+            self.observer.lock().step(&record);
+            self.observer.lock().unexpected_exit(&exit);
+            self.summary.lock().unexpected_exits.push(exit);
+        }
+        Ok(())
+    }
+
     /// Heals what the faults did not: every link passes, every server of the start runs.
     async fn restore(&self) {
-        let mut unhealed = match self.retry(None).await {
+        let is_abandoned = self.supervisor.is_abandoned();
+        let limit = is_abandoned.then_some(ABANDONED_RETRY_LIMIT);
+        let mut unhealed = match self.retry(limit).await {
             Ok(still) => still
                 .iter()
                 .map(|(left, error)| format!("{}: {error}", left.nemesis.kind()))
@@ -316,6 +378,7 @@ impl<'a> Run<'a> {
 
     async fn note(&self, record: &FaultRecord) -> Result<()> {
         self.journal.append(record).await?;
+        self.supervisor.note_fault(record);
         self.observer.lock().step(record);
         Ok(())
     }

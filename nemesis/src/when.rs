@@ -1,7 +1,7 @@
 //! States of a cluster that a fault can wait for, seen in what servers say of themselves and in their logs.
 
 use crate::details::outside;
-use crate::lag::installed;
+use crate::snapshots::installed;
 use crate::{Context, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

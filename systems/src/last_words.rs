@@ -4,6 +4,8 @@
 pub const BYTES: u64 = 256 << 10;
 const LINES: usize = 5;
 const LINE_CHARS: usize = 500;
+/// A log level is among the first words of its line, after a time and perhaps the name of a thread.
+const LEVEL_WORDS: usize = 8;
 
 /// In the line with which a crash begins.
 const CRASHES: [&str; 8] = [
@@ -33,6 +35,94 @@ pub fn of(log: &str) -> String {
     shown.collect::<Vec<_>>().join("\n")
 }
 
+/// Returns the one line that best explains an exit, given the end of a log or an error that quotes it.
+pub fn cause(text: &str) -> String {
+    let lines: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    let unindented = |from: usize| lines[from..].iter().filter(|line| !is_frame(line));
+    let crash = lines
+        .iter()
+        .rposition(|line| !is_frame(line) && begins_crash(line));
+    let cause = match crash {
+        // Python prints the exception after the frames, Rust the message after the location.
+        Some(at) if lines[at].contains("Traceback") => {
+            let exception = unindented(at + 1).find(|line| **line != "...");
+            exception.unwrap_or(&lines[at]).to_string()
+        }
+        Some(at) if lines[at].contains("panicked at") => {
+            lines[at..lines.len().min(at + 2)].join(" ")
+        }
+        Some(at) => {
+            let root = unindented(at).rfind(|line| line.starts_with("Caused by: "));
+            (*root.unwrap_or(&lines[at])).to_owned()
+        }
+        None => {
+            let worst = unindented(0).max_by_key(|line| severity(line));
+            worst.or(lines.last()).unwrap_or(&"").to_string()
+        }
+    };
+    let cause = cause.trim().trim_start_matches("Caused by: ");
+    text::shown::short(cause, LINE_CHARS).into_owned()
+}
+
+/// Shortens an error that quotes the end of a log to its first line and the [`cause`].
+pub fn one_line(error: &str) -> String {
+    match error.split_once('\n') {
+        Some((head, log)) => format!("{head} {}", cause(log)),
+        None => error.to_owned(),
+    }
+}
+
+/// How alarming a log line is, judging by its words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Severity {
+    Normal,
+    Warning,
+    Error,
+    Crash,
+}
+
+/// Classifies a log line. The frames of a backtrace are [`Severity::Normal`].
+pub fn severity(line: &str) -> Severity {
+    let lowercase = line.to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|word| lowercase.contains(word));
+    if is_frame(line) {
+        Severity::Normal
+    } else if begins_crash(line) {
+        Severity::Crash
+    } else if let Some(severity) = level(&lowercase) {
+        severity
+    } else if has(&["fatal", "panic"]) {
+        Severity::Crash
+    } else if has(&["error", "exception", "corrupt"]) {
+        Severity::Error
+    } else if has(&["warn", "fail", "cannot", "can't"]) {
+        Severity::Warning
+    } else {
+        Severity::Normal
+    }
+}
+
+/// Returns the log level that a line states near its beginning.
+fn level(lowercase: &str) -> Option<Severity> {
+    let words = lowercase.split(|c: char| !c.is_ascii_alphabetic());
+    let mut words = words.filter(|word| !word.is_empty()).take(LEVEL_WORDS);
+    words.find_map(|word| match word {
+        "trace" | "debug" | "info" | "inf" => Some(Severity::Normal),
+        "warn" | "warning" | "wrn" => Some(Severity::Warning),
+        "error" | "err" | "severe" => Some(Severity::Error),
+        "fatal" | "panic" | "ftl" => Some(Severity::Crash),
+        _ => None,
+    })
+}
+
+fn is_frame(line: &str) -> bool {
+    line.starts_with([' ', '\t', '#'])
+}
+
 /// Whether a crash begins with this line.
 pub fn begins_crash(line: &str) -> bool {
     CRASHES.iter().any(|words| line.contains(words))
@@ -40,14 +130,13 @@ pub fn begins_crash(line: &str) -> bool {
 
 /// Where the last crash begins: at well-known words, or just before the indented lines with which the log ends.
 fn crash(lines: &[&str]) -> Option<usize> {
-    let is_frame = |line: &&str| line.starts_with([' ', '\t', '#']);
     let known = lines
         .iter()
         .rposition(|line| !is_frame(line) && begins_crash(line));
     known.or_else(|| {
         let last = lines
             .iter()
-            .rposition(is_frame)
+            .rposition(|line| is_frame(line))
             .filter(|at| at + LINES >= lines.len())?;
         let head = lines[..last].iter().rposition(|line| !is_frame(line))?;
         Some(head.saturating_sub(1))
@@ -56,6 +145,29 @@ fn crash(lines: &[&str]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn the_level_of_a_line_counts_before_its_words() {
+        use super::{Severity, severity};
+        for (line, expected) in [
+            (
+                "12:00:01 [n3-election] INFO received 0 exception(s)",
+                Severity::Normal,
+            ),
+            (
+                r#"{"level":"warn","error":"connection refused"}"#,
+                Severity::Warning,
+            ),
+            ("java.io.EOFException", Severity::Error),
+            ("\tat Store.error(Store.java:48)", Severity::Normal),
+            (
+                "INFO thread 'raft' panicked at log.rs:3:1:",
+                Severity::Crash,
+            ),
+        ] {
+            assert_eq!(severity(line), expected, "{line}");
+        }
+    }
+
     #[test]
     fn the_cause_of_a_crash_is_shown_however_long_its_backtrace() {
         for (head, frame, end) in [
@@ -84,6 +196,11 @@ mod tests {
             assert!(
                 shown.contains("no port") && shown.lines().count() <= 11,
                 "{shown}"
+            );
+            let cause = super::cause(&format!("its log ends:\n{shown}"));
+            assert!(
+                cause.contains("no port") && !cause.contains('\n'),
+                "{cause}"
             );
         }
     }

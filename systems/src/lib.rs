@@ -258,6 +258,11 @@ pub trait Servers: Send + Sync {
 pub trait Monitor: Send + Sync {
     /// The status of one server over the client network; an error when it does not answer within `limit`.
     async fn status(&self, node: &NodeId, limit: Duration) -> Result<ServerStatus>;
+    /// Returns an error that says why one server is not ready to serve. By default a server is ready when it reports its
+    /// status.
+    async fn check_ready(&self, node: &NodeId, limit: Duration) -> Result<()> {
+        self.status(node, limit).await.map(drop)
+    }
     /// The last entry that a server has applied, for each of its logs; none if it does not say.
     async fn applied(&self, node: &NodeId, limit: Duration) -> Result<Vec<u64>> {
         Ok(Vec::from_iter(self.status(node, limit).await?.applied))
@@ -266,6 +271,10 @@ pub trait Monitor: Send + Sync {
     /// on purpose.
     fn tells_log_start(&self) -> bool {
         false
+    }
+    /// Returns the status fields whose absence makes [`Self::tells_log_start`] false, as a description names them.
+    fn missing_log_fields(&self) -> Vec<&'static str> {
+        Vec::new()
     }
     /// How many log entries servers keep at least, where that is known beforehand.
     fn entries_kept(&self) -> Option<u64> {

@@ -64,6 +64,11 @@ impl Processes {
         Vec::from_iter(self.logs.lock().get(node).into_iter().flatten().cloned())
     }
 
+    /// Returns the log of the node's present server.
+    pub fn log(&self, node: &NodeId) -> Option<PathBuf> {
+        self.server(node).map(|server| server.log)
+    }
+
     /// One more log of a node, such as a helper's.
     pub(crate) fn add_log(&self, node: &NodeId, log: PathBuf) {
         let mut logs = self.logs.lock();

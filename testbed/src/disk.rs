@@ -36,7 +36,7 @@ pub trait Disk: Send + Sync {
     ) -> Result<Vec<Flip>>;
     /// Turns them back where the data is still the same.
     fn repair(&self, flips: &[Flip]) -> Result<()>;
-    /// Makes everything written so far durable, as if the store had been installed long ago.
+    /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
     fn finish_setup(&self) -> Result<()> {
         Ok(())
     }

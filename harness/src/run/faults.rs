@@ -1,6 +1,7 @@
 //! The nemesis at work in a run: its steps go into the history and the progress line.
 
 use super::prepare::Prepared;
+use super::recovery::Control;
 use crate::exit::Result;
 use crate::interpreter::{Clock, NemesisNote};
 use crate::spec::stored::Stored;
@@ -60,6 +61,7 @@ pub struct Company {
     pub notes: mpsc::UnboundedSender<NemesisNote>,
     pub active: ActiveFaults,
     pub recent: Recent,
+    pub recovery: Arc<Control>,
 }
 
 /// A stretch of this length (in nanoseconds) tells how clients are served now, and a longer one how they were.
@@ -80,13 +82,18 @@ pub async fn run(
     let journal = nemesis::FaultJournal::create(folder.path())?;
     let changing = prepared.plan.faults.iter();
     let changing = changing.filter(|fault| !fault.settings.is_empty());
+    let recovery = company.recovery.clone();
     let mut observer = Notes {
         company,
         clock: context.clock,
         before: Vec::new(),
         changing: changing.map(|fault| fault.number).collect(),
     };
-    Ok(nemesis::run(&prepared.plan, &context, &journal, stop, &mut observer).await)
+    let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
+    let summary =
+        nemesis::run_supervised(plan, &context, &journal, stop, &mut observer, supervisor).await;
+    recovery.nemesis_has_finished();
+    Ok(summary)
 }
 
 /// The spec of a run with the states in which its faults hit.
@@ -147,12 +154,17 @@ impl nemesis::Observer for Notes {
         tracing::info!(why, "the next fault waits for the cluster");
     }
 
+    fn postpones(&mut self) -> Option<String> {
+        self.company.recovery.postponement()
+    }
+
     fn unexpected_exit(&mut self, exit: &nemesis::UnexpectedExit) {
-        tracing::error!(node = %exit.node, pid = exit.pid, error = exit.error, "a server that nobody had ended");
+        tracing::error!(node = %exit.node, pid = exit.pid, error = exit.error, "a server exited unexpectedly");
     }
 
     fn step(&mut self, record: &FaultRecord) {
         self.company.active.note(record);
+        self.company.recovery.note_fault(record);
         match record.step {
             Step::Intend => self.before.push(self.level(BEFORE)),
             Step::Heal if self.changing.contains(&record.fault) => self.before.clear(),

@@ -60,13 +60,7 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
         verdicts.insert("history".into(), cut);
     }
     let probes = folder.read_probes()?.items;
-    verdicts.extend(server_checks::judge(
-        &folder,
-        &stored.run,
-        &history,
-        &faults,
-        &probes,
-    ));
+    let verdicts = server_checks::judge(verdicts, &folder, &stored.run, &history, &faults, &probes);
     let ledgers = super::workload::ledgers(&stored.spec.workloads, &history);
     let mut recorded = Recorded {
         run: stored.run,

@@ -2,11 +2,12 @@
 //! and the final reads.
 
 use super::faults::{self, ActiveFaults};
-use super::replicas::{self, Noting, Object};
+use super::recovery::{self, Control, RecoveryMonitor};
+use super::replicas::{self, Noting, Written};
 use super::server_load::ServerLoad;
 use super::upkeep::Upkeep;
 use super::watchers::Watchers;
-use super::{online::Online, prefill, prepare::Prepared, servers};
+use super::{online::Online, prefill, prepare::Prepared};
 use crate::exit::{Failure, Result};
 use crate::interpreter::{Clock, Interpreter, NemesisNote, Recorder};
 use crate::interrupt::Interrupt;
@@ -14,18 +15,22 @@ use crate::progress::{Now, Progress};
 use crate::spec::stored::Stored;
 use crate::watch::recent::Recent;
 use checker::history::Header;
+use checker::history::faults::FaultRecord;
 use checker::{Validity, Verdict};
+use itertools::Itertools;
 use results::Folder;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::last_words;
 use tokio::sync::{mpsc, watch};
 use workloads::generator::{EveryServer, Stagger, TimeLimit};
 
 /// Bound of the final reads: each is tried again until it succeeds.
 const FINALE: Duration = Duration::from_secs(60);
-/// Limit for the cluster to be whole again after everything was healed.
-const RETURN: Duration = Duration::from_secs(30);
+/// The same once a server is certain not to recover, and no server has taken a write for this long.
+const HOPELESS_FINAL_READS: Duration = Duration::from_secs(3);
+/// Timeout for forming the cluster again after the faults.
+const FORM_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often the progress line is made new.
 const REFRESH: Duration = Duration::from_millis(250);
 
@@ -55,12 +60,10 @@ pub async fn run(
         done = before => done?,
         () = interrupt.comes() => {}
     }
-    let mut run = Underway::begin(prepared, folder, stored, progress, interrupt).await?;
+    let mut run = Underway::begin(prepared, folder, processes, stored, progress, interrupt).await?;
     let began = Instant::now();
-    let summary = upkeep
-        .beside(|| began.elapsed(), run.load(processes))
-        .await?;
-    run.quiet(&summary).await;
+    let summary = upkeep.beside(|| began.elapsed(), run.load()).await?;
+    run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = run.end().await?;
     match summary.aborted {
@@ -85,7 +88,11 @@ struct Underway<'a> {
     online: Option<Online>,
     /// Turns true when the judgement during the run finds a violation.
     violation: watch::Receiver<bool>,
-    written: BTreeSet<Object>,
+    written: Written,
+    /// Both are absent for a system without servers.
+    nemesis: Option<nemesis::Context>,
+    recovery: Option<RecoveryMonitor>,
+    control: Arc<Control>,
     remarks: Vec<String>,
 }
 
@@ -93,6 +100,7 @@ impl<'a> Underway<'a> {
     async fn begin(
         prepared: &'a Prepared,
         folder: &'a Folder,
+        processes: Arc<nemesis::ProcessJournal>,
         stored: &'a mut Stored,
         progress: &'a Progress,
         interrupt: &'a Interrupt,
@@ -108,13 +116,29 @@ impl<'a> Underway<'a> {
         };
         let mut recorder = Recorder::create(&folder.history(), header)?;
         let (violated, violation) = watch::channel(false);
-        let online = online(prepared, progress, violated)?;
+        let online = online(prepared, progress, violated.clone())?;
         if let Some(online) = &online {
             let events = online.events();
             recorder.judged_by(move |event| events.send(event));
         }
+        let (watchers, written) = (
+            Watchers::start(prepared, folder, clock)?,
+            Written::default(),
+        );
+        let nemesis = prepared.nemesis(clock, processes);
+        let recovery = nemesis.clone().map(|ctx| {
+            let observed = (watchers.recent.clone(), written.clone());
+            RecoveryMonitor::start(prepared, ctx, folder, observed, progress.clone(), violated)
+        });
+        let recovery = recovery.transpose()?;
         Ok(Self {
-            watchers: Watchers::start(prepared, folder, clock)?,
+            control: recovery
+                .as_ref()
+                .map(|monitor| monitor.control.clone())
+                .unwrap_or_default(),
+            watchers,
+            nemesis,
+            recovery,
             prepared,
             folder,
             stored,
@@ -126,13 +150,13 @@ impl<'a> Underway<'a> {
             recorder,
             online,
             violation,
-            written: BTreeSet::new(),
+            written,
             remarks: Vec::new(),
         })
     }
 
     /// Clients and faults together, until the time is over and the last fault is healed.
-    async fn load(&mut self, processes: Arc<nemesis::ProcessJournal>) -> Result<nemesis::Summary> {
+    async fn load(&mut self) -> Result<nemesis::Summary> {
         let (spec, clock) = (&self.prepared.spec, self.clock);
         let planned = self.prepared.plan.faults.len();
         let what = format!("{} clients, {planned} faults planned", spec.clients);
@@ -144,6 +168,10 @@ impl<'a> Underway<'a> {
         let mut beside = tokio::task::JoinSet::new();
         beside.spawn(self.show(active.clone()));
         beside.spawn(pass_on(self.interrupt.watch(), stop_faults.clone()));
+        beside.spawn(pass_on(
+            self.control.failed.subscribe(),
+            stop_faults.clone(),
+        ));
         if spec.fail_fast {
             beside.spawn(pass_on(self.violation.clone(), stop_faults.clone()));
         }
@@ -154,15 +182,20 @@ impl<'a> Underway<'a> {
         let mut load_stopped = stop_load.subscribe();
         let mut background = super::background::start(self.prepared);
         let operations = generator(self.prepared, &active, &self.watchers.recent);
-        let mut generator = Noting(operations, &mut self.written);
+        let mut generator = Noting {
+            generator: operations,
+            written: self.written.clone(),
+            clock,
+        };
         let faults = async {
             let mut stopped = stop_faults.subscribe();
             let company = faults::Company {
                 notes: self.notes.clone(),
                 active,
                 recent: self.watchers.recent.clone(),
+                recovery: self.control.clone(),
             };
-            let context = self.prepared.nemesis(clock, processes);
+            let context = self.nemesis.clone();
             let stop = stopped.clone();
             let summary = faults::run(self.prepared, self.folder, context, company, stop).await;
             // A run whose plan ends early, or that has none, lasts as long as it was asked to; unless nobody could know
@@ -230,29 +263,60 @@ impl<'a> Underway<'a> {
         }
     }
 
-    /// Waits for the cluster to be whole, and then lets it be.
-    async fn quiet(&mut self, summary: &nemesis::Summary) {
+    /// Returns whether a server is certain not to recover.
+    fn has_failed(&self) -> bool {
+        *self.control.failed.borrow()
+    }
+
+    /// Waits for the servers to recover, and then leaves the cluster alone.
+    async fn quiet(&mut self, summary: &nemesis::Summary) -> Result<()> {
         let spec = &self.prepared.spec;
         self.progress
             .phase("quiet", &format!("{} without faults", spec.quiet));
-        self.remarks = remarks(summary);
-        if self.prepared.environment.is_some()
-            && let Err(error) = servers::wait_ready(self.prepared.system.as_ref(), RETURN, |why| {
-                self.progress.note(why)
-            })
-            .await
-        {
-            // The store's failure, not ours: what clients see from now on is part of the evidence.
-            self.remarks
-                .push(format!("the cluster was not whole after healing: {error}"));
+        let failed_fast = spec.fail_fast && *self.violation.borrow();
+        let ended_early = self.has_failed();
+        if let Some(monitor) = &mut self.recovery {
+            // This repeats the description's `form`, without which a store that has lost its schema never becomes ready.
+            let form = async {
+                if !ended_early && !failed_fast {
+                    let _ = tokio::time::timeout(
+                        FORM_TIMEOUT,
+                        self.prepared.system.ready(FORM_TIMEOUT),
+                    )
+                    .await;
+                }
+            };
+            tokio::join!(monitor.finish(failed_fast, self.interrupt), form).0?;
         }
-        if spec.fail_fast && *self.violation.borrow() {
+        // The last look at the processes must not record these exits again.
+        if let Some(ctx) = &self.nemesis {
+            let processes = self
+                .prepared
+                .nodes()
+                .into_iter()
+                .filter_map(|node| ctx.process(&node));
+            let (supervisor, now) = (&self.control.supervisor, self.clock.now());
+            let exited = processes.filter(|process| {
+                supervisor.has_seen_exit(process)
+                    || supervisor.crash_loop(&process.node, now).is_some()
+            });
+            exited.for_each(|process| ctx.forget(&process.node));
+        }
+        self.remarks = exit_remarks(&self.folder.read_faults()?.items);
+        if !self.has_failed() {
+            self.remarks.extend(remarks(summary));
+        }
+        if ended_early {
+            self.remarks
+                .push("the load ended early, because a server was certain not to recover".into());
+        } else if failed_fast {
             let early = "the load ended at the first violation (fail-fast)";
             self.remarks.push(early.into());
         }
-        if !self.interrupt.happened() {
+        if !self.interrupt.happened() && !self.has_failed() {
             tokio::time::sleep(spec.quiet.0).await;
         }
+        Ok(())
     }
 
     async fn final_reads(&mut self) -> Result<()> {
@@ -260,8 +324,19 @@ impl<'a> Underway<'a> {
         self.stored.marks.finale_start = self.clock.now();
         self.stored.keep(self.folder).await?;
         let (stop, mut stopped) = watch::channel(false);
+        let since_write = self
+            .clock
+            .now()
+            .saturating_sub(self.watchers.recent.written_at().unwrap_or(0));
+        let is_hopeless =
+            self.has_failed() && Duration::from_nanos(since_write) >= HOPELESS_FINAL_READS;
+        let limit = if is_hopeless {
+            HOPELESS_FINAL_READS
+        } else {
+            FINALE
+        };
         let bound = tokio::spawn(async move {
-            tokio::time::sleep(FINALE).await;
+            tokio::time::sleep(limit).await;
             stop.send_replace(true);
         });
         let (prepared, spec) = (self.prepared, &self.prepared.spec);
@@ -295,12 +370,13 @@ impl<'a> Underway<'a> {
 
     /// Ends whoever watched and recorded; returns the remarks on the whole run.
     async fn end(mut self) -> Result<Vec<String>> {
+        let has_failed = self.has_failed();
         self.watchers.finish().await?;
         self.stored.marks.end = self.clock.now();
         self.recorder.finish()?;
         let spec = &self.prepared.spec;
         if spec.nodes > 1 && self.prepared.environment.is_some() {
-            let objects = replicas::chosen(self.prepared, self.written);
+            let objects = replicas::chosen(self.prepared, &self.written);
             let why_not = if !spec.compare_replicas {
                 Some("the spec says so".to_owned())
             } else if objects.is_empty() {
@@ -310,7 +386,12 @@ impl<'a> Underway<'a> {
                     "replicas",
                     &format!("{} keys of each server", objects.len()),
                 );
-                replicas::compare(self.prepared, &objects, self.folder, self.interrupt).await?
+                let end = replicas::EndOfRun {
+                    written: &self.written,
+                    time: self.stored.marks.end,
+                    has_failed,
+                };
+                replicas::compare(self.prepared, &objects, end, self.folder, self.interrupt).await?
             };
             self.stored
                 .run
@@ -373,21 +454,31 @@ fn gave_up(verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>) 
         .collect()
 }
 
+/// Returns one sentence for each server that exited outside of a fault.
+fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
+    let exits = records.iter().filter(|record| record.is_exit());
+    let remark = |exit: &FaultRecord| {
+        let cause = last_words::cause(exit.error.as_deref().unwrap_or_default());
+        format!(
+            "{} exited by itself at {}: {cause}",
+            exit.targets.join(", "),
+            recovery::seconds(exit.time)
+        )
+    };
+    exits.unique_by(|exit| &exit.targets).map(remark).collect()
+}
+
 /// What went otherwise than planned, one sentence each.
 fn remarks(summary: &nemesis::Summary) -> Vec<String> {
-    let exits = summary.unexpected_exits.iter();
-    let exits = exits.map(|exit| format!("{} ended without our doing: {}", exit.node, exit.error));
-    let unhealed = summary
-        .unhealed
-        .iter()
-        .map(|what| format!("not healed: {what}"));
+    let unhealed = summary.unhealed.iter();
+    let unhealed = unhealed.map(|what| format!("not healed: {}", last_words::one_line(what)));
     let left_out = (summary.left_out > 0).then(|| {
         format!(
             "{} of {} planned faults were left out: those before them took so long that twice the time was over",
             summary.left_out, summary.planned
         )
     });
-    exits.chain(unhealed).chain(left_out).collect()
+    unhealed.chain(left_out).collect()
 }
 
 /// When a node could not be told anything, one sentence each. That of a reboot is told by the fault.
@@ -410,7 +501,7 @@ fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
         .collect()
 }
 
-/// Says `stop` when the user interrupts the run.
+/// Sets `stop` when the flag turns true.
 async fn pass_on(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<bool>) {
     if interrupted.wait_for(|happened| *happened).await.is_ok() {
         stop.send_replace(true);

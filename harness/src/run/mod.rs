@@ -5,6 +5,8 @@
 
 pub(crate) mod background;
 mod checked;
+mod client_errors;
+mod disk_stops;
 mod faults;
 pub mod judge;
 mod load;
@@ -16,11 +18,14 @@ pub mod prefill;
 pub mod prepare;
 pub mod program;
 mod record;
+pub(crate) mod recovery;
 mod replicas;
 mod server_checks;
 mod server_load;
+mod server_logs;
 pub mod servers;
 pub mod session;
+mod suspect;
 mod upgrade;
 pub(crate) mod upkeep;
 pub mod vagrant;
@@ -45,8 +50,8 @@ use testbed::Node;
 /// Limit for the cluster to come up and elect a leader: some systems take half a minute.
 pub(crate) const READY: Duration = Duration::from_secs(90);
 
-/// Of a server's log that is brought from another machine, so many bytes at the most.
-const LOG_MOST: u64 = 64 << 20;
+/// Maximum number of bytes to download from a remote server's log.
+const MAX_REMOTE_LOG_BYTES: u64 = 64 << 20;
 
 /// Runs one test. The folder exists from the first phase on; its path is printed before anything else
 /// happens, so that it can be found whatever comes.
@@ -209,7 +214,11 @@ async fn keep(node: &dyn Node, file: &Path, folder: &Folder) -> anyhow::Result<(
     let end = node.bytes(file).await?;
     // Of a log that is beyond all measure the end tells most.
     let bytes = node
-        .read(file, Some(end.saturating_sub(LOG_MOST)), LOG_MOST)
+        .read(
+            file,
+            Some(end.saturating_sub(MAX_REMOTE_LOG_BYTES)),
+            MAX_REMOTE_LOG_BYTES,
+        )
         .await?;
     Ok(std::fs::write(kept, bytes)?)
 }

@@ -25,6 +25,7 @@ impl Prepared {
             .iter()
             .map(|checker| checker.name())
             .chain(self.environment.iter().flat_map(|_| server_checks::CHECKS))
+            .chain(self.environment.iter().map(|_| super::recovery::CHECK))
             .map(str::to_owned)
             .collect();
         let mut host = BTreeMap::new();

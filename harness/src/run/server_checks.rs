@@ -4,8 +4,12 @@
 //! [`last_look`] is taken while the servers still run; all else is read from the run folder, so that a run
 //! can be judged again later.
 
+use super::disk_stops::{self, DiskStops};
 use super::prepare::Prepared;
-use super::replicas;
+use super::recovery::events::{self, EventKind};
+use super::server_logs::ServerLogs;
+use super::suspect::{Evidence, Fault};
+use super::{client_errors, recovery, replicas};
 use crate::exit::Result;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
@@ -13,28 +17,27 @@ use checker::fault_windows::FaultWindow;
 use checker::history::faults::{FaultRecord, HOST_LOST};
 use checker::log_patterns::LogPatterns;
 use checker::{History, Validity, Verdict};
-use itertools::Itertools;
+use results::diagnosis::ClientError;
 use results::observe::Probe;
 use results::{Folder, Run};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufReader};
-use std::path::{Path, PathBuf};
+use std::io::BufReader;
+use std::path::PathBuf;
 use std::time::Duration;
+use systems::described::description::Extensions;
+use systems::last_words;
 use testbed::ProcessState;
 
 /// The judges of runs that have servers, by their names under `checks` in `results.json`.
 pub const CHECKS: [&str; 3] = [AVAILABILITY, CRASHES, LOG_PATTERNS];
 const AVAILABILITY: &str = "availability";
-const CRASHES: &str = "crashes";
-const LOG_PATTERNS: &str = "log-patterns";
+pub(super) const CRASHES: &str = "crashes";
+pub(super) const LOG_PATTERNS: &str = "log-patterns";
 /// Whether clients understood what they were told; only there where they did not.
 const CLIENTS: &str = "clients";
 /// Whether the programs beside the servers ran; only there where they did not.
 const HELPERS: &str = "helpers";
-
-/// What a log's name ends with.
-const LOGS: [&str; 3] = ["log", "out", "err"];
 
 /// Writes down servers that ended after the nemesis had stopped watching them, so that they are judged like
 /// those that it saw end. Returns a remark on each that could not be looked at.
@@ -69,7 +72,7 @@ pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Resul
         if let Some(why) = &host {
             error.push_str(&format!(": {why}"));
         }
-        tracing::error!(error, "a server that nobody had ended");
+        tracing::error!(error, "a server exited unexpectedly");
         let record =
             FaultRecord::of_exit(fault, time, node.id().to_string(), host.is_some(), error);
         let journal = nemesis::FaultJournal::create(folder.path())?;
@@ -79,8 +82,9 @@ pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Resul
 }
 
 /// The verdicts on a recorded run, for those of [`CHECKS`] that it was to have. A server that ended by itself
-/// is judged in any run.
+/// is judged in any run. The `verdicts` of the history are passed through, so that the first wrong node is found among all.
 pub fn judge(
+    mut verdicts: BTreeMap<String, Verdict>,
     folder: &Folder,
     run: &Run,
     history: &History,
@@ -88,9 +92,31 @@ pub fn judge(
     probes: &[Probe],
 ) -> BTreeMap<String, Verdict> {
     let windows = FaultWindow::of(faults);
-    let exits = exits(faults);
+    let end = probes
+        .last()
+        .map(|probe| probe.done)
+        .max(history.events.last().map(|event| event.time));
+    let logs = ServerLogs::new(folder, end.unwrap_or(0));
+    let stops = run
+        .nodes
+        .iter()
+        .map(|node| (node.as_str(), DiskStops::new(node, &windows, &logs)));
+    let stops = BTreeMap::from_iter(stops);
     let expected = |name: &str| run.expected_checks.iter().any(|check| check == name);
-    let mut verdicts = BTreeMap::new();
+    let events = events::read(folder).unwrap_or_else(|error| {
+        verdicts.insert(
+            recovery::CHECK.to_owned(),
+            Verdict::unknown(error.to_string()),
+        );
+        Vec::new()
+    });
+    let injected = Fault::all(faults);
+    if expected(recovery::CHECK) && !verdicts.contains_key(recovery::CHECK) {
+        let verdict = recovery::verdict::recovery(&events, &injected, &logs);
+        verdicts.insert(recovery::CHECK.to_owned(), verdict);
+    }
+    let status = recovery::verdict::status(&events, &injected);
+    verdicts.extend(status.map(|verdict| (recovery::STATUS_CHECK.to_owned(), verdict)));
     let helpers = Vec::from_iter(run.failed_helpers.values().cloned());
     for (name, doubts) in [(CLIENTS, &run.misunderstood), (HELPERS, &helpers)] {
         if !doubts.is_empty() {
@@ -98,14 +124,30 @@ pub fn judge(
         }
     }
     verdicts.extend(
-        replicas::judge(folder, history).map(|verdict| (replicas::CHECK.to_owned(), verdict)),
+        replicas::judge(folder, history, &events)
+            .map(|verdict| (replicas::CHECK.to_owned(), verdict)),
     );
+    let exits = exits(faults);
     if expected(CRASHES) || !exits.is_empty() {
-        let verdict = crashes::judge(&exits, &windows, run.nodes.len());
+        let is_deliberate = |exit: &Exit| {
+            stops
+                .get(exit.node.as_str())
+                .is_some_and(|stops| stops.allows(exit.time))
+        };
+        let (fatal, mut others): (Vec<_>, Vec<_>) = exits
+            .into_iter()
+            .partition(|exit| begins_crash_loop(exit, &events));
+        others.retain(|exit| exit.with_host || !is_deliberate(exit));
+        // A fault excuses exits until its server is back, but not those of a server that never comes back.
+        let verdict = if fatal.is_empty() {
+            crashes::judge(&others, &windows, run.nodes.len())
+        } else {
+            crashes::judge(&fatal, &[], run.nodes.len())
+        };
         verdicts.insert(CRASHES.to_owned(), verdict);
     }
     if expected(LOG_PATTERNS) {
-        let mut verdict = logs(folder, run);
+        let mut verdict = search_logs(folder, run, &logs, &stops);
         if verdict.valid == Validity::Valid && !run.missing_logs.is_empty() {
             verdict = Verdict::unknown(format!(
                 "not brought from their machines: {}",
@@ -133,7 +175,32 @@ pub fn judge(
         }
         verdicts.insert(AVAILABILITY.to_owned(), verdict);
     }
+    if let Some(stats) = verdicts.get_mut("stats") {
+        let errors = client_errors::count(run, history, probes);
+        stats
+            .details
+            .insert(ClientError::DETAIL.into(), serde_json::json!(errors));
+    }
+    let evidence = Evidence {
+        folder,
+        run,
+        events: &events,
+        records: faults,
+        logs: &logs,
+    };
+    evidence.attach_suspect(&mut verdicts);
     verdicts
+}
+
+fn begins_crash_loop(exit: &Exit, events: &[events::Event]) -> bool {
+    events.iter().any(|event| match &event.kind {
+        EventKind::Failed(failure) => {
+            failure.symptom == "crash-loop"
+                && failure.node == exit.node
+                && failure.first_bad <= exit.time
+        }
+        _ => false,
+    })
 }
 
 fn exits(faults: &[FaultRecord]) -> Vec<Exit> {
@@ -144,8 +211,8 @@ fn exits(faults: &[FaultRecord]) -> Vec<Exit> {
             time: record.time,
             cause: record
                 .error
-                .clone()
-                .unwrap_or_else(|| "without last words".into()),
+                .as_deref()
+                .map_or("it logged nothing".into(), last_words::one_line),
             with_host: record.kind == HOST_LOST,
         })
         .collect()
@@ -169,21 +236,50 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
     probes.chain(operations).collect()
 }
 
-fn logs(folder: &Folder, run: &Run) -> Verdict {
+/// Returns the built-in patterns, changed by the rules of the description that was kept with the run.
+fn log_patterns(folder: &Folder) -> systems::Result<LogPatterns> {
+    let Ok(description) = fs::read_to_string(folder.path().join("system.yaml")) else {
+        return Ok(LogPatterns::standard());
+    };
+    let rules = Extensions::parse(&description, "system.yaml")?.logs;
+    let patterns = rules
+        .forbid
+        .iter()
+        .fold(LogPatterns::standard(), |patterns, text| {
+            patterns.with("forbidden", text)
+        });
+    Ok(rules
+        .allow
+        .iter()
+        .fold(patterns, |patterns, text| patterns.except(text)))
+}
+
+fn search_logs(
+    folder: &Folder,
+    run: &Run,
+    logs: &ServerLogs,
+    stops: &BTreeMap<&str, DiskStops>,
+) -> Verdict {
     // How a helper fails to start is told by its own check, and is no crash of the store.
     let is_judged = |log: &&PathBuf| {
         !run.failed_helpers
             .contains_key(&*log.file_stem().unwrap_or_default().to_string_lossy())
     };
-    let patterns = LogPatterns::standard();
+    let patterns = match log_patterns(folder) {
+        Ok(patterns) => patterns,
+        Err(error) => return Verdict::unknown(error.to_string()),
+    };
     let mut search = patterns.search();
     for node in &run.nodes {
-        let place = folder.path().join("nodes").join(node);
-        let read = files(&place).and_then(|files| {
+        let read = logs.files(node).and_then(|files| {
             files.iter().filter(is_judged).try_for_each(|path| {
-                let name = path.strip_prefix(folder.path()).unwrap_or(path);
+                let stopping = stops[node.as_str()].lines(node, path, logs);
+                let is_excused = |number: u64, category: &str, line: &str| {
+                    stopping.iter().any(|lines| lines.contains(&number))
+                        && disk_stops::can_be_deliberate(category, line)
+                };
                 let log = BufReader::new(File::open(path)?);
-                search.read(node, &name.display().to_string(), log)
+                search.read_except(node, &logs.name(path), log, is_excused)
             })
         });
         if let Err(error) = read {
@@ -191,24 +287,6 @@ fn logs(folder: &Folder, run: &Run) -> Verdict {
         }
     }
     search.verdict()
-}
-
-/// The logs in a node's folder; what the server keeps in folders of its own is none.
-fn files(place: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = match fs::read_dir(place) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
-    let mut files: Vec<PathBuf> = entries.map_ok(|entry| entry.path()).try_collect()?;
-    let is_log = |path: &Path| {
-        LOGS.iter()
-            .any(|log| path.extension() == Some(log.as_ref()))
-    };
-    // Commands of a description write there, and may fail while a server is down.
-    files.retain(|path| is_log(path) && path.is_file() && !path.ends_with("prepare.log"));
-    files.sort();
-    Ok(files)
 }
 
 #[cfg(test)]
@@ -225,7 +303,7 @@ mod tests {
         }
     }
 
-    fn folder(root: &Path) -> Folder {
+    fn folder(root: &std::path::Path) -> Folder {
         Folder::create(root, "evidence", 1).unwrap()
     }
 
@@ -248,7 +326,14 @@ mod tests {
         faults: &[FaultRecord],
         probes: &[Probe],
     ) -> BTreeMap<String, Verdict> {
-        judge(folder, &run(&CHECKS), &History::default(), faults, probes)
+        judge(
+            BTreeMap::new(),
+            folder,
+            &run(&CHECKS),
+            &History::default(),
+            faults,
+            probes,
+        )
     }
 
     #[test]
@@ -272,7 +357,83 @@ mod tests {
         .unwrap();
         assert_eq!(
             judged(&folder, &[], &[])[LOG_PATTERNS].reason,
-            "the log of n2 tells of a panic (nodes/n2/strata.log, line 2): thread 'raft' panicked at term.rs:3:1:"
+            "n2 logged a panic (nodes/n2/strata.log:2): thread 'raft' panicked at term.rs:3:1:"
+        );
+    }
+
+    #[test]
+    fn a_deliberate_stop_is_excused_only_at_a_disk_fault_of_its_node() {
+        let stop = "panic: cannot write the WAL";
+        let named = "panic: write wal: no space left on device";
+        for (kind, target, second, line, expected) in [
+            ("disk-full", "n1", 12, stop, Validity::Valid),
+            ("disk-error", "n1", 21, stop, Validity::Valid),
+            ("disk-full", "n1", 40, named, Validity::Valid),
+            ("corrupt", "n1", 90, stop, Validity::Valid),
+            ("disk-full", "n1", 40, stop, Validity::Invalid),
+            ("disk-full", "n1", 5, named, Validity::Invalid),
+            ("disk-full", "n2", 12, named, Validity::Invalid),
+            ("partition", "n1", 12, named, Validity::Invalid),
+            (
+                "disk-full",
+                "n1",
+                12,
+                "panic: runtime error: nil pointer",
+                Validity::Invalid,
+            ),
+            (
+                "disk-full",
+                "n1",
+                12,
+                "Segmentation fault",
+                Validity::Invalid,
+            ),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let folder = folder(root.path());
+            crate::run::server_logs::tests::write_log(&folder, &[(0, "started"), (second, line)]);
+            let step = |step: &str, second: u64| {
+                let record = serde_json::json!({"fault": 1, "step": step, "time": second * recovery::SECOND, "kind": kind, "targets": [target]});
+                serde_json::from_value::<FaultRecord>(record).unwrap()
+            };
+            let exit = FaultRecord::of_exit(
+                2,
+                second * recovery::SECOND,
+                "n1".into(),
+                false,
+                line.into(),
+            );
+            let verdicts = judged(
+                &folder,
+                &[
+                    step("intend", 10),
+                    step("effective", 10),
+                    step("healed", 20),
+                    exit,
+                ],
+                &[],
+            );
+            assert_eq!(
+                verdicts[LOG_PATTERNS].valid, expected,
+                "{kind} {second} {line}"
+            );
+            if expected == Validity::Valid {
+                assert_eq!(verdicts[CRASHES].valid, expected, "{kind} {second} {line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_description_forbids_lines_of_its_own_and_allows_built_in_ones() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = folder(root.path());
+        let rules = "system: a\nlogs: {forbid: [is malformed], allow: ['panic: recovered']}";
+        fs::write(folder.path().join("system.yaml"), rules).unwrap();
+        let log = "panic: recovered in a handler\ndatabase disk image is malformed\n";
+        fs::write(folder.node("n1").unwrap().join("a.log"), log).unwrap();
+        assert_eq!(
+            judged(&folder, &[], &[])[LOG_PATTERNS].reason,
+            "n1 logged a forbidden message (nodes/n1/a.log:2): database disk image is malformed"
         );
     }
 
@@ -295,13 +456,27 @@ mod tests {
             error: Some("n2: process 9 ended with signal 6".into()),
         };
         let faults = [exit];
-        let verdicts = judge(&folder, &run(&[]), &History::default(), &faults, &[]);
+        let verdicts = judge(
+            BTreeMap::new(),
+            &folder,
+            &run(&[]),
+            &History::default(),
+            &faults,
+            &[],
+        );
         assert_eq!(verdicts.len(), 1);
         assert_eq!(
             verdicts[CRASHES].reason,
             "the server of n2 had ended by 0.0 s though nobody had killed it: n2: process 9 ended with signal 6"
         );
-        let verdicts = judge(&folder, &run(&[]), &History::default(), &[], &[]);
+        let verdicts = judge(
+            BTreeMap::new(),
+            &folder,
+            &run(&[]),
+            &History::default(),
+            &[],
+            &[],
+        );
         assert!(verdicts.is_empty());
     }
 
@@ -312,7 +487,14 @@ mod tests {
             misunderstood: vec!["3 lines of the client program".into()],
             ..run(&[])
         };
-        let verdicts = judge(&folder(root.path()), &run, &History::default(), &[], &[]);
+        let verdicts = judge(
+            BTreeMap::new(),
+            &folder(root.path()),
+            &run,
+            &History::default(),
+            &[],
+            &[],
+        );
         assert_eq!(verdicts[CLIENTS].valid, Validity::Unknown);
         assert_eq!(verdicts[CLIENTS].reason, "3 lines of the client program");
     }
@@ -354,7 +536,15 @@ mod tests {
                 answers_within_s,
                 ..run(&CHECKS)
             };
-            judge(&folder, &run, &History::default(), &faults, &probes)[AVAILABILITY].valid
+            judge(
+                BTreeMap::new(),
+                &folder,
+                &run,
+                &History::default(),
+                &faults,
+                &probes,
+            )[AVAILABILITY]
+                .valid
         };
         assert_eq!(judged(0.0), Validity::Invalid);
         assert_eq!(judged(40.0), Validity::Valid);

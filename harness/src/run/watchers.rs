@@ -1,12 +1,14 @@
 //! What watches a run beside its clients: probes, looks at the servers, and whoever writes down what they see.
 
 use super::prepare::Prepared;
+use super::server_logs;
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
 use crate::watch::{Observation, probes::Prober, recent::Recent, status};
 use results::Folder;
 use results::lines::Lines;
 use results::observe::{Probe, Sample};
+use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 /// Probes, status polls and whoever writes down what they see.
@@ -35,6 +37,17 @@ impl Watchers {
             tasks.spawn(prober.run(stopped.clone()));
         }
         if let Some(environment) = &prepared.environment {
+            let offsets = Arc::new(server_logs::create_offsets(folder)?);
+            for node in environment.nodes() {
+                let (system, node, offsets) = (system.clone(), node.clone(), offsets.clone());
+                tasks.spawn(server_logs::record_offsets(
+                    system,
+                    node,
+                    clock,
+                    offsets,
+                    stopped.clone(),
+                ));
+            }
             let every = prepared.spec.status_every.0;
             tasks.spawn(status::run(
                 system,

@@ -31,6 +31,9 @@ struct Seen {
     /// The most that any server had committed, by time.
     commits: VecDeque<(u64, u64)>,
     newest: BTreeMap<String, Sample>,
+    /// When the last successful probe of each node was sent, and the last successful write of any.
+    served_at: BTreeMap<String, u64>,
+    written_at: Option<u64>,
 }
 
 /// How clients were served for a while.
@@ -57,6 +60,25 @@ impl Recent {
             Observation::Probe(probe) => self.0.lock().probe(probe),
             Observation::Sample(sample) => self.0.lock().sample(sample),
         }
+    }
+
+    /// Returns the newest status sample of a node.
+    pub(crate) fn newest(&self, node: &str) -> Option<Sample> {
+        self.0.lock().newest.get(node).cloned()
+    }
+
+    pub(crate) fn all_newest(&self) -> Vec<Sample> {
+        self.0.lock().newest.values().cloned().collect()
+    }
+
+    /// Returns when the last probe that this node served was sent.
+    pub(crate) fn served_at(&self, node: &str) -> Option<u64> {
+        self.0.lock().served_at.get(node).copied()
+    }
+
+    /// Returns when the last successful write of a probe was sent.
+    pub(crate) fn written_at(&self) -> Option<u64> {
+        self.0.lock().written_at
     }
 
     /// The node that says it leads with the highest term.
@@ -101,6 +123,10 @@ impl Recent {
 
 impl Seen {
     fn probe(&mut self, probe: &Probe) {
+        if probe.ok {
+            self.served_at.insert(probe.node.clone(), probe.sent);
+            self.written_at = self.written_at.max(probe.write.then_some(probe.sent));
+        }
         let took = probe.done.saturating_sub(probe.intended);
         let served =
             probe.ok && Duration::from_nanos(took) <= self.late.unwrap_or(systems::USUALLY_LATE);

@@ -110,6 +110,17 @@ _ => true,
         })
     }
 
+    /// Returns the write and the read of a marker, a growing number on a key of its own that shows how far a replica has
+    /// come. Only registers and lists can hold one.
+    pub(crate) fn marker(&self, number: i64) -> Option<(Op, Op)> {
+        let key = Key::Int(self.first_key + SLOTS - 1);
+        match (self.write)(key.clone(), number) {
+            write @ Op::Write { .. } => Some((write, Op::Read { key })),
+            append @ Op::Append { .. } => Some((append, Op::List { key })),
+            _ => None,
+        }
+    }
+
     /// The probe of this count on one connection.
     pub fn op(&self, slot: usize, count: u64) -> Op {
         let generation = match self.first_key {

@@ -62,7 +62,7 @@ fn an_outage_a_panic_and_a_crash_that_nobody_caused_are_found() {
     assert!(crash.starts_with("the server of n5 had ended"), "{crash}");
     assert_eq!(
         reason("log-patterns"),
-        format!("the log of n2 tells of a panic (nodes/n2/strata.log, line {line}): {panic}")
+        format!("n2 logged a panic (nodes/n2/strata.log:{line}): {panic}")
     );
     assert_eq!(checks["linearizable"]["valid"], "valid", "{checks}");
 

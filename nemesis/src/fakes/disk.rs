@@ -4,8 +4,16 @@ use super::{Fault, State};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use testbed::disk::{Disk, Flip, Tear, Trouble};
+use testbed::disk::{Activity, Disk, Flip, Tear, Trouble};
 use testbed::{NodeId, ProcessState};
+
+/// When a server writes data to its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DiskUse {
+    Never,
+    Setup,
+    Load,
+}
 
 pub(super) struct FakeDisk {
     pub id: NodeId,
@@ -59,6 +67,22 @@ impl Disk for FakeDisk {
     fn lose_power(&self) -> testbed::Result<u64> {
         drop(self.note("lose power"));
         Ok(4096)
+    }
+
+    fn activity(&self) -> testbed::Result<Option<Activity>> {
+        let state = self.state.lock().unwrap();
+        let usage = state.faults.iter().find_map(|fault| match *fault {
+            Fault::DiskUse(n1, _) if self.id.as_str() == "n1" => Some(n1),
+            Fault::DiskUse(_, others) => Some(others),
+            _ => None,
+        });
+        let mut activity = Activity::default();
+        match usage.unwrap_or(DiskUse::Load) {
+            DiskUse::Never => {}
+            DiskUse::Setup => activity.setup_bytes = 4096,
+            DiskUse::Load => activity.data_bytes = 4096,
+        }
+        Ok(Some(activity))
     }
 
     fn tear(&self, tear: Tear) -> testbed::Result<(u64, u64)> {

@@ -23,6 +23,7 @@ use testbed::{
 };
 use tokio::time::Instant;
 
+pub(crate) use disk::DiskUse;
 use disk::FakeDisk;
 use network::FakeNetwork;
 
@@ -42,6 +43,14 @@ pub(crate) enum Fault {
     Unkillable,
     /// The leader keeps its whole log.
     NeverCompacts,
+    /// A follower catches up from queued appends, without a snapshot, if it lacks at most this many entries.
+    QueuedAppends(u64),
+    /// A server crashes when it is sent a snapshot.
+    CrashesAtSnapshot,
+    /// The network can reset connections, which discards queued appends.
+    Resets,
+    /// The system can transfer leadership but cannot change its members.
+    FixedMembers,
     /// No server starts.
     NoStarts,
     /// No link can be mended.
@@ -72,6 +81,8 @@ pub(crate) enum Fault {
     NoDisks,
     /// Disks that are to fail work.
     GoodDisks,
+    /// When n1, and when the other servers, write data to their disks.
+    DiskUse(DiskUse, DiskUse),
     /// Servers end when their disks fail.
     Delicate,
     /// Servers don't start as long as their data is wrong.
@@ -334,8 +345,15 @@ impl State {
         let (commit, first) = (self.commit, self.first_index());
         for node in self.company(&leader) {
             let all = self.has(Fault::FalseDeltas);
+            let missing = commit.saturating_sub(self.servers[&node].last_index);
+            let covers = |fault: &Fault| matches!(fault, Fault::QueuedAppends(n) if *n >= missing);
+            let is_queued = self.faults.iter().any(covers);
             let server = self.servers.get_mut(&node).unwrap();
-            let behind = server.last_index + 1 < first;
+            let behind = server.last_index + 1 < first && !is_queued;
+            if behind && self.faults.remove(&Fault::CrashesAtSnapshot) {
+                server.process.as_mut().unwrap().1 = ProcessState::Gone;
+                continue;
+            }
             server.images += u64::from(behind);
             server.deltas += u64::from(behind && (all || server.last_index > 0));
             server.last_index = commit;

@@ -28,6 +28,13 @@ impl Network for FakeNetwork {
         Ok(())
     }
 
+    async fn reset_until_mended(&self, _from: &NodeId, _to: &NodeId) -> testbed::Result<bool> {
+        let mut state = self.0.lock();
+        let resets = state.has(Fault::Resets);
+        (state.faults).retain(|fault| !(resets && matches!(fault, Fault::QueuedAppends(_))));
+        Ok(resets)
+    }
+
     fn no_shapes(&self) -> Option<String> {
         let missing = self.0.lock().has(Fault::NoShapes);
         missing.then(|| testbed::environments::NO_SHAPES.into())

@@ -151,6 +151,10 @@ impl Monitor for FakeSystem {
 
 #[async_trait]
 impl Admin for FakeSystem {
+    fn changes_members(&self) -> bool {
+        !self.0.lock().has(Fault::FixedMembers)
+    }
+
     async fn try_transfer(
         &self,
         to: Option<&NodeId>,

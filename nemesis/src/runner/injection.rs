@@ -1,6 +1,6 @@
 //! One fault from its intention to its healing, with a record of each step.
 
-use super::{Group, Run, Stage, aiming, stopped};
+use super::{Group, NOT_UNDONE, Run, Stage, aiming, stopped};
 use crate::definition::Lasts;
 use crate::{Aim, Effect, Error, Nemesis, PlannedFault, Result};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
@@ -47,7 +47,7 @@ impl<'a> Run<'a> {
                 let (mut error, aim) = (error.to_string(), begun.aim.clone());
                 // Half an injection must be undone before the record says that nothing is left of it.
                 if let Err(unhealed) = self.undo(begun.nemesis.as_mut(), None).await {
-                    error = format!("{error}; and could not be undone: {unhealed}");
+                    error = format!("{error}; and {NOT_UNDONE}: {unhealed}");
                     self.unhealed.lock().push(begun);
                 }
                 return self.fail(fault, &aim, error).await.map(|()| None);
@@ -119,6 +119,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) async fn fail(&self, fault: &PlannedFault, aim: &Aim, error: String) -> Result<()> {
+        let error = systems::last_words::one_line(&error);
         self.summary
             .lock()
             .failed

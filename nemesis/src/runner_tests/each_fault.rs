@@ -119,6 +119,42 @@ async fn a_lagging_follower_is_held_until_the_log_has_passed_it_and_comes_back_b
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_that_catches_up_from_queued_appends_is_isolated_again() {
+    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    // The log grows by 1,000 entries a second. Without resets, the attempts last 3, 6 and 12 seconds.
+    for (faults, attempts, snapshots, max_seconds) in [
+        (
+            &[Fault::QueuedAppends(u64::MAX), Fault::Resets][..],
+            2,
+            1,
+            6,
+        ),
+        (&[Fault::QueuedAppends(5_000)], 2, 1, 9),
+        (&[Fault::QueuedAppends(9_000)], 3, 1, 23),
+        (&[Fault::QueuedAppends(u64::MAX)], 3, 0, 25),
+    ] {
+        let trial = trial(&plan, faults, None).await;
+        let [.., heal, healed] = &trial.script.records[..] else {
+            panic!("{}", trial.script());
+        };
+        assert_eq!(healed.step, Step::Healed, "{}", trial.script());
+        assert_eq!(healed.proof["attempts"], attempts);
+        assert_eq!(healed.proof["images_installed"], snapshots);
+        assert!(healed.time - heal.time < max_seconds * 1_000_000_000);
+        assert!(trial.cluster.is_whole());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lag_does_not_wait_for_a_follower_that_has_crashed() {
+    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    let trial = trial(&plan, &[Fault::CrashesAtSnapshot], None).await;
+    let error = &trial.summary.failed[0].1;
+    assert_eq!(error, "not healed: n3 exited while it was catching up");
+    assert_eq!(trial.summary.unexpected_exits.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hand_over_is_shown_by_another_leader_and_needs_no_undoing() {
     let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;

@@ -1,5 +1,6 @@
 //! Plans that are followed on a cluster that is made up, and what is written down of it.
 
+mod disks;
 mod each_fault;
 mod schedules;
 mod whole_run;

@@ -1,6 +1,7 @@
 //! What is kept, and where: the folders of runs, suites, sweeps and tunings, and the lines that grow in them.
 
 pub mod campaign;
+pub mod diagnosis;
 pub mod folder;
 pub mod hold;
 pub mod lines;

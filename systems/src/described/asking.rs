@@ -69,6 +69,8 @@ impl Described {
     async fn words(&self, id: &NodeId, limit: Duration) -> std::result::Result<Words, String> {
         let names = self.deployment.on(id).map_err(|error| error.to_string())?;
         let mut words = Words::default();
+        // Read first: a response of the previous process must not get the uptime of the next one.
+        let started = self.deployment.state.lock().started.get(id).copied();
         for (i, ask) in self.description.server.status.0.iter().enumerate() {
             // Only the first answer is needed anew each time: counters take servers more work than they are worth.
             let answer = match names.recent(i).filter(|_| i > 0) {
@@ -87,6 +89,10 @@ impl Described {
                 .await
                 .map_err(|_| format!("no connection to {server}"))?;
         }
+        // The uptime is how readers of the counters notice that a restart has reset them.
+        if let (0, Some(started)) = (words.status.uptime_ms, started) {
+            words.status.uptime_ms = (started.elapsed().as_millis() as u64).max(1);
+        }
         if let (None, Some(applied), Some(kept)) = (
             words.status.first_index,
             words.status.applied,
@@ -97,21 +103,22 @@ impl Described {
         Ok(words)
     }
 
+    async fn ask_ready(&self, id: &NodeId, limit: Duration) -> std::result::Result<(), String> {
+        let ready = &self.description.server.ready.0;
+        if ready.is_empty() {
+            return self.words(id, limit).await.map(drop);
+        }
+        let names = self.deployment.on(id).map_err(|error| error.to_string())?;
+        for ask in ready {
+            self.ask(ask, &names, limit).await?;
+        }
+        Ok(())
+    }
+
     /// What keeps the cluster from serving; nothing when every server is ready.
     pub(super) async fn why_not_ready(&self, env: &dyn Environment) -> Option<String> {
-        let ready = &self.description.server.ready.0;
-        let why_not = |id| async move {
-            if ready.is_empty() {
-                return self.words(id, ASK_LIMIT).await.map(drop);
-            }
-            let names = self.deployment.on(id).map_err(|error| error.to_string())?;
-            for ask in ready {
-                self.ask(ask, &names, ASK_LIMIT).await?;
-            }
-            Ok(())
-        };
         let ids = || env.nodes().iter().map(|node| node.id());
-        let answers = join_all(ids().map(why_not)).await;
+        let answers = join_all(ids().map(|id| self.ask_ready(id, ASK_LIMIT))).await;
         ids()
             .zip(answers)
             .find_map(|(id, answer)| Some(format!("{id}: {}", answer.err()?)))
@@ -127,17 +134,31 @@ impl Monitor for Described {
         }
     }
 
+    async fn check_ready(&self, id: &NodeId, limit: Duration) -> Result<()> {
+        self.ask_ready(id, limit).await.map_err(Error::Failed)
+    }
+
     fn tells_log_start(&self) -> bool {
+        self.missing_log_fields().is_empty()
+    }
+
+    fn missing_log_fields(&self) -> Vec<&'static str> {
         let server = &self.description.server;
-        (server.tells(Told::FirstIndex) || !server.keeps_entries.is_empty())
-            && server.tells(Told::ImagesReceived)
+        let has_log_start = server.tells(Told::FirstIndex) || !server.keeps_entries.is_empty();
+        let fields = [
+            ("first-index", has_log_start),
+            ("last-index", server.tells(Told::LastIndex)),
+            ("applied", server.tells(Told::Applied)),
+            ("images-received", server.tells(Told::ImagesReceived)),
+        ];
+        let missing = fields.into_iter().filter(|(_, is_reported)| !is_reported);
+        missing.map(|(name, _)| name).collect()
     }
 
     fn entries_kept(&self) -> Option<u64> {
         let server = &self.description.server;
-        let installation = &self.deployment.installation;
         if !server.keeps_entries_since.is_empty()
-            && let Some(version) = installation.version(self.description, &self.program)
+            && let Some(version) = self.version()
             && let Some(kept) = server.kept_by(&version)
         {
             return Some(kept);

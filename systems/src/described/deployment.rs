@@ -30,6 +30,8 @@ pub(super) struct State {
     pub(super) prepared: BTreeSet<NodeId>,
     /// Those whose data was removed: they join a cluster that exists.
     pub(super) wiped: BTreeSet<NodeId>,
+    /// When each node's server was last started.
+    pub(super) started: BTreeMap<NodeId, Instant>,
     /// The server that said last that it leads.
     leads: Option<NodeId>,
     /// By what servers call each other.

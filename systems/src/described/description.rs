@@ -3,8 +3,10 @@
 //! Everything is checked when the file is read (`checks`): an error names line, field and what is allowed there.
 
 mod checks;
+mod extensions;
 mod setting;
 
+pub use extensions::{Extensions, LogRules};
 pub use setting::{Means, Setting};
 
 use super::answer::Conditions;
@@ -261,6 +263,7 @@ impl Description {
         let mut description = Self::parse(&text, &path.display().to_string())?;
         let folder = std::path::absolute(path).map_err(|error| wrong(&error))?;
         description.folder = folder.parent().map(Path::to_owned).unwrap_or_default();
+        description.expand_here();
         let kept: &'static Self = Box::leak(Box::new(description));
         read.insert(path.to_owned(), kept);
         Ok(kept)
@@ -270,7 +273,8 @@ impl Description {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let wrong = |error: text::yaml::Error| Error::Setting(error.to_string());
         let document = Document::new(text, origin).map_err(wrong)?;
-        let mut description: Self = document.read().map_err(wrong)?;
+        let extensions::Core(mut description) = document.read().map_err(wrong)?;
+        Extensions::parse(text, origin)?;
         description.text = text.to_owned();
         if let Some(maelstrom) = &description.maelstrom
             && description.server.start.is_empty()
@@ -282,7 +286,7 @@ impl Description {
         description
             .settings
             .values_mut()
-            .for_each(Setting::complete);
+            .for_each(|setting| setting.complete("."));
         match description.check() {
             Ok(()) => Ok(description),
             Err((path, problem)) => {
@@ -291,6 +295,12 @@ impl Description {
                 Err(wrong(document.refuse(&[&path, nearest], problem)))
             }
         }
+    }
+
+    /// Returns the first word of `server.start` with its placeholders expanded, unless it differs between nodes or runs.
+    pub fn server_program(&self, settings: &BTreeMap<String, String>) -> Option<String> {
+        let names = super::placeholders::StaticNames::new(self, settings);
+        self.server.start.first()?.fill(&names).ok()
     }
 
     /// No words if it has no client program.

@@ -1,6 +1,7 @@
 //! How a store's programs come to its nodes: from an image or as they are installed, on this machine or on others.
 
-use super::description::{Description, Nothing, User};
+use super::description::{Description, User};
+use super::placeholders::StaticNames;
 use super::programs;
 use super::template::fill_all;
 use crate::image::{Image, Source};
@@ -148,13 +149,21 @@ impl Installation {
                 if self.files.contains(program) {
                     required
                         .installed
-                        .remove(&server.start[0].fill(&Nothing).unwrap_or_default());
+                        .remove(&description.server_program(settings).unwrap_or_default());
                 }
                 let jars = server
                     .jar
                     .iter()
                     .map(|jar| programs::outline(jar, settings));
                 required.one_of = jars.collect();
+                // An archive below `{here}` is brought to the nodes.
+                if required
+                    .one_of
+                    .iter()
+                    .any(|jar| jar.contains(programs::HERE))
+                {
+                    required.one_of.clear();
+                }
                 required.one_of_remedy = super::jar::remedy(description).unwrap_or_default();
                 required.paths = server.paths.clone();
                 required.packages = description.package.clone();
@@ -230,20 +239,31 @@ impl Installation {
     }
 
     /// What the store says of its version. On other machines that is known once it is set up.
-    pub fn version(&self, description: &Description, program: &Path) -> Option<String> {
+    pub fn version(
+        &self,
+        description: &Description,
+        settings: &BTreeMap<String, String>,
+        program: &Path,
+    ) -> Option<String> {
         let image = self.image.as_ref().filter(|image| foreign(image).is_none());
         if image.is_none() && self.elsewhere {
             return self.version.get()?.clone();
         }
         let ask = || match image {
-            Some(image) => self.version_of(description, image),
-            None => programs::version(description, program),
+            Some(image) => self.version_of(description, settings, image),
+            None => programs::version(description, settings, program),
         };
         self.version.get_or_init(ask).clone()
     }
 
-    fn version_of(&self, description: &Description, image: &Image) -> Option<String> {
-        let words = fill_all(&description.server.version, &Nothing);
+    fn version_of(
+        &self,
+        description: &Description,
+        settings: &BTreeMap<String, String>,
+        image: &Image,
+    ) -> Option<String> {
+        let names = StaticNames::new(description, settings);
+        let words = fill_all(&description.server.version, &names);
         let words = words.ok().filter(|words| !words.is_empty())?;
         let folder = tempfile::tempdir().ok()?;
         let mut container = container_of(description, image, folder.path()).ok()?;
@@ -260,7 +280,8 @@ impl Installation {
     /// The file of this machine whose hash tells what is tested; none for what is installed elsewhere.
     pub fn tested(&self, description: &Description, program: &Path) -> Option<PathBuf> {
         let is_used = |file: &PathBuf| {
-            !self.elsewhere || self.files.contains(&programs::join(Path::new("/"), file))
+            !file.as_os_str().is_empty()
+                && (!self.elsewhere || self.files.contains(&programs::join(Path::new("/"), file)))
         };
         match &self.image {
             Some(image) => Some(image.configuration.clone()),

@@ -1,6 +1,7 @@
 //! Stores that are Java archives: that `java` is installed says nothing of them, nor does its version.
 
-use super::description::{Description, Settings};
+use super::description::Description;
+use super::placeholders::StaticNames;
 use crate::{Error, Result};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ pub fn find(
     let patterns = &description.server.jar;
     let filled = patterns
         .iter()
-        .filter_map(|pattern| pattern.fill(&Settings(settings)).ok());
+        .filter_map(|pattern| pattern.fill(&StaticNames::new(description, settings)).ok());
     let filled: Vec<String> = filled.collect();
     // Servers run in folders of their own, where a relative path would lead elsewhere.
     let whole = || {

@@ -6,6 +6,7 @@
 //! | [`template`], `answer`, `body` | its texts with names in them, the places in an answer, the body of a request |
 //! | [`ask`] | one request and what its answer means; `redis` speaks that protocol |
 //! | `deployment`, `on_node` | the nodes; what the names stand for on one, and the commands of its server |
+//! | `placeholders` | what the names stand for before a run, and in the client program |
 //! | `programs`, `jar`, `helpers` | where programs and Java archives are; those that run beside a server |
 //! | `installation`, `placed` | images and other machines: what is brought there, and how a command runs there |
 //! | `operations`, `client`, `subscription` | workloads' operations as requests |
@@ -29,6 +30,7 @@ mod lines;
 mod on_node;
 pub mod operations;
 mod placed;
+mod placeholders;
 mod programs;
 mod redis;
 pub mod shipped;
@@ -59,7 +61,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use template::Template;
 use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
 
@@ -122,18 +123,19 @@ impl Described {
         let program = match binary {
             Some(path) => path,
             None if installation.image.is_some() => PathBuf::new(),
-            None if elsewhere => programs::program_elsewhere(description)?,
+            None if description.server_program(&settings).is_none() => PathBuf::new(),
+            None if elsewhere => programs::program_elsewhere(description, &settings)?,
             // Of a shipped description it is known that it needs all that it names.
             None if description.folder.as_os_str().is_empty() => {
-                programs::installed(description).and(programs::program(description))?
+                programs::installed(description).and(programs::program(description, &settings))?
             }
-            None => programs::program(description)?,
+            None => programs::program(description, &settings)?,
         };
         let jar = match installation.is_this_machine() {
             true => jar::find(description, &settings)?,
             false => None,
         };
-        let named = description.server.start.first().and_then(Template::literal);
+        let named = description.server_program(&settings);
         Ok(Self {
             description,
             releases: Releases::of(&named.unwrap_or_default()),
@@ -178,7 +180,7 @@ impl System for Described {
         let (installation, name) = (&self.deployment.installation, &self.description.system);
         let is_jar = !self.description.server.jar.is_empty() && installation.is_this_machine();
         let jar = self.program().and_then(Path::file_stem).filter(|_| is_jar);
-        let version = installation.version(self.description, &self.program);
+        let version = self.version();
         let version = version.or(jar.map(|name| name.to_string_lossy().into_owned()));
         [
             ("version", version),
@@ -278,10 +280,6 @@ impl System for Described {
 
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {
         self.processes.clear();
-        if let Some(folder) = env.client_folder() {
-            self.clients.begin(folder)?;
-            self.clients.place(folder, env.as_ref());
-        }
         self.formed.store(false, Ordering::Relaxed);
         for node in env.nodes() {
             node.make_folder(node.dir()).await?;
@@ -296,7 +294,12 @@ impl System for Described {
                 }
             }
         }
-        self.deployment.begin(env).await
+        self.deployment.begin(env.clone()).await?;
+        if let Some(folder) = env.client_folder() {
+            self.clients.begin(folder, &self.deployment)?;
+            self.clients.place(folder, env.as_ref());
+        }
+        Ok(())
     }
 
     async fn ready(&self, limit: Duration) -> Result<()> {
@@ -412,6 +415,8 @@ impl Servers for Described {
         let upgraded = self.releases.on(names.node().as_ref()).await?;
         let program = names.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
         names.forget_answers();
+        let now = std::time::Instant::now();
+        self.deployment.state.lock().started.insert(id.clone(), now);
         for helper in self.description.server.helpers.keys() {
             self.processes
                 .add_log(id, names.node().dir().join(format!("{helper}.log")));
@@ -469,6 +474,12 @@ impl Servers for Described {
 }
 
 impl Described {
+    fn version(&self) -> Option<String> {
+        let settings = self.deployment.settings.lock().clone();
+        let installation = &self.deployment.installation;
+        installation.version(self.description, &settings, &self.program)
+    }
+
     fn can_t(&self, what: &str) -> Error {
         Error::Failed(format!(
             "{}: its description does not say how to {what}",

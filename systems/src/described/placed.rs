@@ -105,7 +105,7 @@ impl OnNode {
         Ok(mounts)
     }
 
-    /// The command of the server. `program` stands for its first word where there is no image.
+    /// The command of the server. `program` stands for its first word where there is no image, unless it is empty.
     pub(super) fn start(&self, program: &Path) -> Result<Vec<String>> {
         let (description, installation) =
             (self.deployment.description, &self.deployment.installation);
@@ -125,7 +125,9 @@ impl OnNode {
                 .files
                 .contains(program)
                 .then(|| self.there(program));
-            start[0] = brought.as_deref().unwrap_or(program).display().to_string();
+            if !program.as_os_str().is_empty() {
+                start[0] = brought.as_deref().unwrap_or(program).display().to_string();
+            }
             return self.placed(start, None);
         };
         let entrypoint = description

@@ -1,6 +1,7 @@
 //! Which programs and files a description names, and where they are on this machine.
 
-use super::description::{Description, Nothing, Settings};
+use super::description::{Description, Settings};
+use super::placeholders::StaticNames;
 use super::template::{Name, Names, Template, fill_all};
 use crate::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -11,8 +12,8 @@ use std::path::{Component, Path, PathBuf};
 const MORE_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// The server program of a description, or how to get it.
-pub fn program(description: &Description) -> Result<PathBuf> {
-    let word = description.server.start[0].fill(&Nothing);
+pub fn program(description: &Description, settings: &BTreeMap<String, String>) -> Result<PathBuf> {
+    let word = description.server.start[0].fill(&StaticNames::new(description, settings));
     let word =
         word.map_err(|error| Error::Setting(format!("server.start: the program: {error}")))?;
     let found = find(&word, &description.folder, &description.server.paths);
@@ -30,10 +31,13 @@ fn not_installed(description: &Description, word: &str) -> Error {
 }
 
 /// The server program where the nodes are other machines: a file of the description's, or what is looked for there.
-pub fn program_elsewhere(description: &Description) -> Result<PathBuf> {
-    match outline(&description.server.start[0], &BTreeMap::new()) {
+pub fn program_elsewhere(
+    description: &Description,
+    settings: &BTreeMap<String, String>,
+) -> Result<PathBuf> {
+    match outline(&description.server.start[0], settings) {
         word if is_installed(&word) => Ok(word.into()),
-        _ => Ok(join(Path::new("/"), &program(description)?)),
+        _ => Ok(join(Path::new("/"), &program(description, settings)?)),
     }
 }
 
@@ -55,7 +59,7 @@ pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template
 }
 
 /// In an [`outline`]: the description's folder, and what only a node knows.
-const HERE: &str = "\u{1}";
+pub const HERE: &str = "\u{1}";
 const UNKNOWN: &str = "\0";
 
 /// A text as far as it is known before there are nodes.
@@ -97,7 +101,8 @@ pub fn of_nodes(
     let server = &description.server;
     let texts = commands(description)
         .flatten()
-        .chain(server.texts_on_node());
+        .chain(server.texts_on_node())
+        .chain(&server.jar);
     let mut files = own_files(description, settings, texts.chain(server.mounts.values()));
     let mounted = server.mounts.values().map(|path| outline(path, settings));
     let mounted = mounted.filter(|path| !path.starts_with('/') && !path.contains(char::is_control));
@@ -160,14 +165,19 @@ fn words(description: &Description, settings: &BTreeMap<String, String>) -> Vec<
     let client = description.client.iter().map(|client| &client.program);
     let commands = commands(description).chain(client);
     let words = commands.flat_map(|command| command.iter().enumerate());
+    // Relative, so that these files count as the description's own.
+    let names = |name: &Name| match name.name.as_str() {
+        "here" => Some(".".to_owned()),
+        _ => StaticNames::new(description, settings).owned(name),
+    };
     words
-        .filter_map(|(at, word)| Some((at == 0, word.fill(&Settings(settings)).ok()?)))
+        .filter_map(|(at, word)| Some((at == 0, word.fill(&names).ok()?)))
         .collect()
 }
 
 /// The store itself, if all programs and Java archives are there that a description runs: that Java is says nothing.
 pub fn installed(description: &Description) -> Result<PathBuf> {
-    let mut store = program(description)?;
+    let mut store = program(description, &description.settle(&BTreeMap::new())?)?;
     for (is_program, word) in words(description, &BTreeMap::new()) {
         for part in word
             .split(':')
@@ -243,10 +253,15 @@ pub fn tested(description: &Description, program: &Path) -> PathBuf {
 }
 
 /// What the program says of its version: the first line that it prints.
-pub fn version(description: &Description, program: &Path) -> Option<String> {
-    let words = fill_all(&description.server.version, &Nothing).ok()?;
+pub fn version(
+    description: &Description,
+    settings: &BTreeMap<String, String>,
+    program: &Path,
+) -> Option<String> {
+    let names = StaticNames::new(description, settings);
+    let words = fill_all(&description.server.version, &names).ok()?;
     let (first, args) = words.split_first()?;
-    let is_server = Some(first) == description.server.start[0].literal().as_ref();
+    let is_server = Some(first) == description.server_program(settings).as_ref();
     let path = match is_server {
         true => program.to_owned(),
         false => find(first, &description.folder, &description.server.paths)?,

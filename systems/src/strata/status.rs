@@ -87,6 +87,17 @@ impl Monitor for Strata {
         Ok(status)
     }
 
+    async fn check_ready(&self, id: &NodeId, limit: Duration) -> Result<()> {
+        let shards = self.shown(id, limit).await?.map_err(Error::Failed)?;
+        match shards.iter().find(|shard| shard.leader.is_none()) {
+            Some(shard) => Err(Error::Failed(format!(
+                "it is {} and knows no leader",
+                shard.role
+            ))),
+            None => Ok(()),
+        }
+    }
+
     async fn applied(&self, id: &NodeId, limit: Duration) -> Result<Vec<u64>> {
         let shards = self.shown(id, limit).await?.map_err(Error::Failed)?;
         Ok(shards.iter().filter_map(|shard| shard.applied).collect())

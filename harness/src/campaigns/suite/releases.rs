@@ -1,7 +1,6 @@
 //! The programs of the releases that tests name. Users fetch them; nothing is downloaded here.
 
 use std::path::{Path, PathBuf};
-use systems::described::description::Nothing;
 use systems::registry::{self, Options};
 
 /// Packages keep their programs in folders such as `usr/bin`.
@@ -26,14 +25,11 @@ pub fn is_of(version: &str, release: &str) -> bool {
 pub fn find(system: &str, release: &str, releases: &Path) -> Result<Option<PathBuf>, String> {
     let description = registry::described(system).map_err(|error| error.to_string())?;
     let (store, program) = match description {
-        Some(store) => (
-            store.system.as_str(),
-            store
-                .server
-                .start
-                .first()
-                .map_or(Ok(String::new()), |word| word.fill(&Nothing))?,
-        ),
+        Some(store) => {
+            let defaults = store.settle(&Default::default());
+            let program = store.server_program(&defaults.map_err(|error| error.to_string())?);
+            (store.system.as_str(), program.unwrap_or_default())
+        }
         None => (system, system.to_owned()),
     };
     let program = program.rsplit('/').next().unwrap_or_default();

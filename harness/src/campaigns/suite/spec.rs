@@ -4,6 +4,7 @@ use super::file;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
+use crate::run::recovery;
 use crate::run::workload;
 use crate::spec::{Span, Spec};
 use itertools::Itertools;
@@ -112,6 +113,7 @@ impl Test {
             .iter()
             .map(|checker| checker.name())
             .chain(self.spec.compare_replicas.then_some("replicas"))
+            .chain([recovery::CHECK, recovery::STATUS_CHECK])
             .collect();
         match names.contains(&wanted.as_str()) {
             true => Ok(()),

@@ -154,18 +154,18 @@ class Cluster:
                 "count": count, "others": count - 1, "majority": count // 2 + 1, "deadline_ms": int(PLAN["deadline"] * 1000),
                 **{f"set.{name}": value for name, value in PLAN["settings"].items()},
             }
-            for name, text in SERVER.get("texts", {}).items():
-                names[name] = fill(text["first" if number == 1 else "others"], names)
             for name, text in SERVER.get("lists", {}).items():
                 chosen = [peer for peer in peers if text.get("of") != "others" or peer["peer"] != node]
                 names[name] = text.get("join", ",").join(fill(text["each"], {**names, **peer}) for peer in chosen)
+            for name, text in SERVER.get("texts", {}).items():
+                names[name] = fill(text["first" if number == 1 else "others"], names)
 
     def spawn(self, node, command, group=None, **streams):
         names = self.names[node]
         words = [fill(word, names) for word in command]
         words = [str(BESIDE / word) if os.path.isfile(BESIDE / word) else word for word in words]
         env = {**os.environ, **{name: fill(text, names) for name, text in SERVER.get("environment", {}).items()}}
-        env["PATH"] = ":".join([env["PATH"], *(path for paths in SERVER.get("paths", []) for path in glob.glob(paths)), "/usr/sbin"])
+        env["PATH"] = ":".join([env["PATH"], *(path for paths in SERVER.get("paths", []) for path in glob.glob(str(BESIDE / paths.replace("{here}", ".")))), "/usr/sbin"])
         with open(f"{names['dir']}/log", "ab") as log:
             process = subprocess.Popen(words, cwd=names["dir"], env=env, start_new_session=True, **{"stdout": log, "stderr": log, **streams})
         self.running[group or node].append(process)

@@ -1,28 +1,32 @@
-//! Whether replicas agree: when nobody writes any more, each server is asked for its own copy of what was written.
+//! Whether replicas agree: when nobody writes any more, each server is asked for its own copy of what was [`written`].
+//! [`live`] compares them under load, after each recovery.
 //!
 //! Keys that differ are read again until they agree or the store's time to recover is over. What is left is kept in the run's
 //! folder, and [`verdict`] judges it from there.
 
+mod live;
 mod verdict;
+mod written;
 
-pub use verdict::judge;
+pub use live::{Comparison, LiveComparison};
+pub use verdict::{final_finding, judge};
+pub use written::{Noting, Object, Written};
 
 use super::prepare::Prepared;
 use super::{background, prefill};
 use crate::exit::Result;
 use crate::interrupt::Interrupt;
 use checker::store::{self, Shape};
-use checker::{Event, Key, Mop, Op, Outcome, Ret, Value};
+use checker::{Key, Outcome, Ret, Value};
 use futures::future::join_all;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use systems::Client;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 use workloads::keys::FILLING;
-use workloads::{Context, Generator, Next};
 
 /// The name of the check, and its file.
 pub const CHECK: &str = "replicas";
@@ -51,6 +55,9 @@ pub struct Copies {
     /// The others, with the reason.
     unheard: BTreeMap<String, String>,
     differences: Vec<Difference>,
+    /// When the comparison began, in nanoseconds since the start of the run; 0 in runs of earlier releases.
+    #[serde(default)]
+    time: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -59,6 +66,17 @@ struct Difference {
     held: BTreeMap<String, Held>,
     /// The last two readings were the same.
     stable: bool,
+    /// When all copies were last known to be right.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_good: Option<u64>,
+}
+
+/// The circumstances of the final comparison.
+pub struct EndOfRun<'a> {
+    pub written: &'a Written,
+    pub time: u64,
+    /// Whether a server is certain not to recover, so that waiting for it is pointless.
+    pub has_failed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -68,66 +86,9 @@ enum Held {
     Value(Value),
 }
 
-/// A list or set comes first: it keeps the trace of every write.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Object {
-    List(Key),
-    Register(Key),
-}
-
-impl Object {
-    fn read(&self) -> Op {
-        match self.clone() {
-            Object::List(key) => Op::List { key },
-            Object::Register(key) => Op::Read { key },
-        }
-    }
-
-    fn key(&self) -> &Key {
-        let (Object::List(key) | Object::Register(key)) = self;
-        key
-    }
-}
-
-/// Notes the objects that a generator writes, as far as they can be read without changing them.
-pub struct Noting<'a, G>(pub G, pub &'a mut BTreeSet<Object>);
-
-impl<G: Generator> Generator for Noting<'_, G> {
-    fn next(&mut self, ctx: &Context<'_>) -> Next {
-        let next = self.0.next(ctx);
-        let (list, register) = (
-            |key: &Key| Object::List(key.clone()),
-            |key: &Key| Object::Register(key.clone()),
-        );
-        if let Next::Op(_, op) = &next {
-            match op {
-                Op::Add { key, .. } if store::shape(key) == Shape::Set => {
-                    self.1.extend([list(key)])
-                }
-                Op::Append { key, .. } => self.1.extend([list(key)]),
-                Op::Write { key, .. }
-                | Op::Cas { key, .. }
-                | Op::Concat { key, .. }
-                | Op::Add { key, .. } => self.1.extend([register(key)]),
-                Op::Transfer { from, to, .. } => self.1.extend([register(from), register(to)]),
-                Op::Txn { ops } => self.1.extend(ops.iter().filter_map(|step| match step {
-                    Mop::Write { key, .. } => Some(register(key)),
-                    Mop::Append { key, .. } => Some(list(key)),
-                    _ => None,
-                })),
-                _ => {}
-            }
-        }
-        next
-    }
-
-    fn observe(&mut self, event: &Event) {
-        self.0.observe(event);
-    }
-}
-
 /// Those of the written objects, and of the prefill, that are to be compared.
-pub fn chosen(prepared: &Prepared, written: BTreeSet<Object>) -> Vec<Object> {
+pub fn chosen(prepared: &Prepared, written: &Written) -> Vec<Object> {
+    let written = Vec::from_iter(written.lock().keys().cloned());
     let (spec, system) = (&prepared.spec, prepared.system.as_ref());
     let (filled, most) = match &spec.background {
         _ if !prefill::takes_texts(system) => (0, 1),
@@ -148,6 +109,7 @@ pub fn chosen(prepared: &Prepared, written: BTreeSet<Object>) -> Vec<Object> {
 pub async fn compare(
     prepared: &Prepared,
     objects: &[Object],
+    end: EndOfRun<'_>,
     folder: &results::Folder,
     interrupt: &Interrupt,
 ) -> Result<Option<String>> {
@@ -170,7 +132,11 @@ pub async fn compare(
                 .map(|found| (object, found)),
         );
     }
-    let limit = super::servers::answer_within(prepared.system.as_ref());
+    let limit = if end.has_failed {
+        2 * PAUSE
+    } else {
+        super::servers::answer_within(prepared.system.as_ref())
+    };
     let began = Instant::now();
     while !open.is_empty() && began.elapsed() < limit && !interrupt.happened() {
         replicas.note_applied(0).await;
@@ -204,7 +170,16 @@ pub async fn compare(
         copies.servers.entry(node.to_string()).or_default();
     }
     copies.waited_s = began.elapsed().as_secs_f64();
-    copies.differences = open.into_iter().map(|(_, difference)| difference).collect();
+    copies.time = end.time;
+    let with_last_good = |(object, difference): (&Object, Difference)| Difference {
+        last_good: end
+            .written
+            .lock()
+            .get(object)
+            .map(|writes| writes.agreed_at),
+        ..difference
+    };
+    copies.differences = open.into_iter().map(with_last_good).collect();
     results::folder::replace(&folder.path().join(FILE), &serde_json::to_vec(&copies)?)?;
     Ok(None)
 }
@@ -254,6 +229,7 @@ impl Replicas<'_> {
                     .all(|(node, copy)| before.held.get(node) == Some(copy))
             }),
             held,
+            last_good: None,
         })
     }
 
@@ -274,23 +250,32 @@ async fn read(
     object: &Object,
     deadline: Duration,
 ) -> std::result::Result<Held, String> {
-    let mut tries = 0;
-    loop {
-        tries += 1;
-        match client.read_own(&object.read(), deadline).await {
-            Outcome::Ok(Ret::Value(value)) => return Ok(Held::Value(value)),
-            Outcome::Ok(Ret::List(mut list)) => {
-                if store::shape(object.key()) == Shape::Set {
-                    list.sort_unstable();
-                }
-                return Ok(Held::List(list));
-            }
-            Outcome::Ok(_) => return Err("its answer has no value".into()),
-            Outcome::Fail(why) | Outcome::Info(why) if tries == TRIES => {
-                return Err(why.to_string());
-            }
-            _ => client.disconnect(),
+    for _ in 1..TRIES {
+        if let Ok(copy) = read_once(client, object, deadline).await {
+            return Ok(copy);
         }
         sleep(PAUSE).await;
+    }
+    read_once(client, object, deadline).await
+}
+
+async fn read_once(
+    client: &mut dyn Client,
+    object: &Object,
+    deadline: Duration,
+) -> std::result::Result<Held, String> {
+    match client.read_own(&object.read(), deadline).await {
+        Outcome::Ok(Ret::Value(value)) => Ok(Held::Value(value)),
+        Outcome::Ok(Ret::List(mut list)) => {
+            if store::shape(object.key()) == Shape::Set {
+                list.sort_unstable();
+            }
+            Ok(Held::List(list))
+        }
+        Outcome::Ok(_) => Err("its response has no value".into()),
+        Outcome::Fail(why) | Outcome::Info(why) => {
+            client.disconnect();
+            Err(why.to_string())
+        }
     }
 }

@@ -4,6 +4,8 @@
 //! server is ahead of the other in some list, or both held their different values while they had applied the same entries.
 
 use super::{Copies, Difference, FILE, Held};
+use crate::run::recovery::events::{Event, EventKind, Finding};
+use crate::run::recovery::seconds;
 use checker::store::{self, Shape};
 use checker::{History, Key, Op, Phase, Value, Verdict};
 use itertools::Itertools;
@@ -14,16 +16,76 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 const SHOWN: usize = 5;
 const SHOWN_BYTES: usize = 24;
 
-/// None where replicas were not compared.
-pub fn judge(folder: &results::Folder, history: &History) -> Option<Verdict> {
-    let copies = match std::fs::read(folder.path().join(FILE)) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
-        read => read.and_then(|bytes| Ok(serde_json::from_slice::<Copies>(&bytes)?)),
+/// Returns the verdict of all comparisons, or `None` if replicas were not compared.
+pub fn judge(folder: &results::Folder, history: &History, events: &[Event]) -> Option<Verdict> {
+    let at_end = read(folder).map(|copies| {
+        copies.map_or_else(
+            |error| Verdict::unknown(format!("{FILE}: {error}")),
+            |copies| copies.verdict(history),
+        )
+    });
+    let diverged = events.iter().find_map(|event| match &event.kind {
+        EventKind::ReplicaDiverged(finding) => Some(finding),
+        _ => None,
+    });
+    let verdict = match diverged {
+        None => at_end?,
+        Some(finding) => {
+            let (node, time) = (&finding.node, seconds(finding.first_bad));
+            let mut verdict = Verdict::invalid(format!(
+                "diverged: at {time}, {node} {}",
+                finding.description
+            ));
+            let Some(at_end) = at_end else {
+                return Some(verdict);
+            };
+            verdict.details = at_end.details;
+            verdict.with("at_the_end", at_end.valid.to_string())
+        }
     };
-    Some(copies.map_or_else(
-        |error| Verdict::unknown(format!("{FILE}: {error}")),
-        |copies| copies.verdict(history),
-    ))
+    let agreed = events
+        .iter()
+        .filter(|event| matches!(event.kind, EventKind::ReplicasAgreed { .. }));
+    Some(verdict.with("agreed_under_load", agreed.count()))
+}
+
+/// Returns the server whose copy most often stood alone in the final comparison, if any did.
+pub fn final_finding(folder: &results::Folder) -> Option<Finding> {
+    let copies = read(folder)?.ok().filter(|copies| copies.time > 0)?;
+    let outliers = copies.differences.iter().filter_map(|difference| {
+        let holders = difference
+            .held
+            .keys()
+            .into_group_map_by(|node| &difference.held[*node]);
+        let alone = holders
+            .values()
+            .filter(|nodes| nodes.len() == 1)
+            .exactly_one()
+            .ok()?;
+        Some((alone[0], difference))
+    });
+    let by_node = outliers.into_group_map();
+    let (node, differences) = by_node
+        .into_iter()
+        .max_by_key(|(node, differences)| (differences.len(), *node))?;
+    let first = differences
+        .into_iter()
+        .min_by_key(|difference| difference.last_good)?;
+    Some(Finding {
+        node: node.clone(),
+        symptom: "diverged".into(),
+        description: format!("differs from the other servers at the end. {first}"),
+        error: None,
+        last_good: first.last_good.unwrap_or(0),
+        first_bad: copies.time,
+    })
+}
+
+fn read(folder: &results::Folder) -> Option<std::io::Result<Copies>> {
+    match std::fs::read(folder.path().join(FILE)) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+        read => Some(read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))),
+    }
 }
 
 impl Copies {
@@ -50,7 +112,11 @@ impl Copies {
                 "stale: {}, which a server that is behind would explain. {first}",
                 extent(stale.len())
             )),
-            (None, None) => Verdict::valid(),
+            (None, None) if self.unheard.is_empty() => Verdict::valid(),
+            (None, None) => Verdict::unknown(format!(
+                "not every server's copy could be read ({})",
+                self.why_unheard()
+            )),
         };
         let mut add =
             |name: &str, value: serde_json::Value| verdict.details.insert(name.into(), value);
@@ -166,7 +232,7 @@ impl Difference {
 }
 
 impl Held {
-    fn elements(&self) -> &[i64] {
+    pub(super) fn elements(&self) -> &[i64] {
         match self {
             Held::List(list) => list,
             Held::Value(_) => &[],
@@ -271,6 +337,14 @@ mod tests {
             let copies: Copies = serde_json::from_value(copies).unwrap();
             assert_eq!(copies.verdict(&History::default()).valid, expected);
         }
+    }
+
+    #[test]
+    fn agreement_proves_nothing_while_a_server_is_dead() {
+        let copies = json!({"compared": 2, "waited_s": 0, "unheard": {"n3": "connection refused"}, "differences": [],
+            "servers": {"n1": [[], []], "n2": [[], []]}});
+        let copies: Copies = serde_json::from_value(copies).unwrap();
+        assert_eq!(copies.verdict(&History::default()).valid, Unknown);
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! Described stores on other machines.
 
 use super::lab::{self, in_lab, lab};
-use super::{said, shakedown};
+use super::{SHAKEDOWN, said, shakedown, shakedown_of};
+use crate::disk::{self, DISK_ERROR, POWER_LOSS};
+use crate::faults::can_have;
 use crate::images;
 use crate::systems::store;
 use crate::tools::has;
@@ -10,6 +12,37 @@ use crate::tools::has;
 fn described_stores_come_to_machines_and_leave_nothing_there() {
     if has(&["python3"]) {
         in_lab(3, "ssh::stores::described_stores");
+    }
+}
+
+#[test]
+fn disks_on_machines_give_the_same_verdicts() {
+    if has(&["python3"]) && can_have("power-loss") {
+        in_lab(1, "ssh::stores::disk_verdicts");
+    }
+}
+
+#[test]
+#[ignore = "played in a lab"]
+fn disk_verdicts() {
+    for file in ["journal.yaml", "journal.py"] {
+        std::fs::copy(store(file), lab().join(file)).unwrap();
+    }
+    let (spec, system) = (lab().join("spec.yaml"), lab().join("journal.yaml"));
+    for (settings, faults, exit_code) in [
+        ("fsync: stop", &[DISK_ERROR, POWER_LOSS][..], 0),
+        ("fsync: retry", &[DISK_ERROR, POWER_LOSS], 1),
+        ("fsync: never, directory: .", &[POWER_LOSS], 2),
+    ] {
+        std::fs::write(&spec, disk::spec(settings, faults)).unwrap();
+        let mut command = shakedown_of(SHAKEDOWN.as_ref(), &["test", "--env", "ssh"]);
+        let output = command
+            .arg(&spec)
+            .arg("--system")
+            .arg(&system)
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(exit_code), "{}", said(&output));
     }
 }
 

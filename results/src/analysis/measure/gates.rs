@@ -39,7 +39,10 @@ pub fn overall_reason(
 ) -> String {
     for wanted in [Validity::Invalid, Validity::Unknown] {
         // A server that does not recover explains the failures of most other checks.
-        let mut ordered = verdicts.get_key_value("recovery").into_iter().chain(verdicts);
+        let mut ordered = verdicts
+            .get_key_value("recovery")
+            .into_iter()
+            .chain(verdicts);
         if let Some((name, verdict)) = ordered.find(|(_, v)| v.valid == wanted) {
             return format!("{name}: {}", verdict.reason);
         }

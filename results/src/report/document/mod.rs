@@ -58,6 +58,8 @@ pub struct Section {
     title: String,
     /// Each with whether a terminal has room for it.
     blocks: Vec<(bool, Block)>,
+    /// Summaries that only a terminal shows, after the blocks.
+    terminal_summary: Vec<Block>,
 }
 
 #[derive(Clone, Debug)]
@@ -150,6 +152,7 @@ impl Section {
             id,
             title: title.into(),
             blocks: Vec::new(),
+            terminal_summary: Vec::new(),
         }
     }
 
@@ -168,6 +171,12 @@ impl Section {
 
     pub fn more_all(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
         self.blocks(blocks.into_iter().map(|block| (false, block.into())))
+    }
+
+    /// Adds a summary that a terminal shows in place of blocks that it has no room for.
+    pub(crate) fn in_terminal(mut self, blocks: impl IntoIterator<Item = Block>) -> Self {
+        self.terminal_summary.extend(blocks);
+        self
     }
 
     pub fn explain(self, text: impl Into<Text>) -> Self {

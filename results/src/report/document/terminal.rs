@@ -67,7 +67,10 @@ fn painted(tone: Tone, word: &str, colour: bool) -> String {
 fn of(section: &Section) -> String {
     let blocks = section.blocks.iter().filter(|(has_room, _)| *has_room);
     let mut body = String::new();
-    for (_, block) in blocks {
+    for block in blocks
+        .map(|(_, block)| block)
+        .chain(&section.terminal_summary)
+    {
         body += &written(block);
     }
     match body.trim().is_empty() {

@@ -15,9 +15,17 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
         "availability" => "Outside the faults and what they excuse, somebody was served.",
         "crashes" => "No server ended unless a fault ended it.",
         "log-patterns" => {
-            "No server's log tells of a panic, a failed assertion or another thing that must never be written."
+            "No server logs a panic, a failed assertion or a forbidden message, except to stop at an injected disk fault."
         }
-        "replicas" => "In the end, the servers that answer hold the same in their own copies.",
+        "recovery" => {
+            "Once all faults are healed, every server starts, becomes ready and catches up."
+        }
+        "server-status" => {
+            "No term has two leaders, no server's term goes back, and no log has a gap at the applied index."
+        }
+        "replicas" => {
+            "After each recovery and at the end, all servers hold the same data in their own copies."
+        }
         "history" => "The history was written to its end.",
         "bank" => "Every read of all accounts shows the same total.",
         "session" => "Each client sees its own writes, and time never runs backwards for it.",

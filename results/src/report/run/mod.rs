@@ -2,6 +2,7 @@
 //! folded where its number is used.
 
 mod cursor;
+mod diagnosis;
 mod known;
 mod meanings;
 mod proofs;
@@ -36,12 +37,14 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
     let sections = [
         // Who reads of a violation, or of doubt, wants to see why before anything else.
         bad.then(checks),
+        diagnosis::suspect(results),
         doubt.then(gates),
         Some(recovery::section(results, plots)),
         Some(state::section(results, plots)),
         Some(timeline(plots)),
         (!bad).then(checks),
         Some(proofs::faults(results, plots)),
+        diagnosis::client_errors(results),
         Some(latency(results)),
         Some(availability(results)),
         (!doubt).then(gates),

@@ -3,6 +3,7 @@
 use super::meanings;
 use crate::amounts::{count, duration, optional};
 use crate::analysis::measure::{FaultSummary, Milestone, Recovery, Results, Rto};
+use crate::records::diagnosis::{ClientError, Suspect};
 use crate::records::recorded::Run;
 use crate::report::document::{
     Block, Card, Facts, Folded, Rows, Section, Text, bad, explained, link, strong,
@@ -38,11 +39,16 @@ pub(super) fn checks(results: &Results) -> Section {
 }
 
 fn check(name: &str, verdict: &Verdict, run: &Run) -> Card {
+    let mut details = verdict.details.clone();
+    // These have sections of their own.
+    details.remove(Suspect::DETAIL);
+    if details.remove(ClientError::DETAIL).is_some() {
+        details.remove("errors");
+    }
     let blocks = match Explanation::of(verdict) {
-        None => pairs(&verdict.details),
+        None => pairs(&details),
         // The picture says what the details are made of; they stay for who wants to know.
         Some(explanation) => {
-            let mut details = verdict.details.clone();
             details.remove(checker::explain::DETAIL);
             let asked = servers(&explanation, run);
             let asked = asked.map(|servers| explained(format!("Who was asked: {servers}.")));

@@ -1,6 +1,6 @@
 //! What a description must satisfy beyond its form: fields that fit together, and names that mean something where they stand.
 
-use super::{Addresses, Ask, Description, Nothing, Template};
+use super::{Addresses, Ask, Description, Nothing, Of, Template};
 use crate::described::answer::Place;
 use crate::described::operations::KNOWN;
 use crate::described::template::{Check, Name};
@@ -29,9 +29,21 @@ const NODE: [&str; 15] = [
     "others",
     "majority",
 ];
+/// Names that are known before a run, besides the settings.
+const STATIC: [&str; 2] = ["here", "port"];
+/// Further names that are the same on all nodes.
+const CLUSTER: [&str; 7] = [
+    "run",
+    "shared",
+    "count",
+    "others",
+    "majority",
+    "first",
+    "first.addr",
+];
 const PEER: [&str; 3] = ["peer", "peer.number", "peer.addr"];
 const TARGET: [&str; 2] = ["target", "target.id"];
-const OPERATION: [&str; 3] = ["key", "node", "deadline_ms"];
+const OPERATION: [&str; 2] = ["key", "deadline_ms"];
 
 fn at(path: &str, checked: Result<(), String>) -> Checked {
     checked.map_err(|problem| (path.to_owned(), problem))
@@ -87,7 +99,7 @@ impl Description {
         }
         self.check_settings()?;
         for (name, task) in &self.upkeep {
-            at(&format!("upkeep.{name}"), task.check(&self.names(&[&NODE])))?;
+            at(&format!("upkeep.{name}"), task.check(&self.node_names(&[])))?;
         }
         self.check_server()?;
         self.check_own()?;
@@ -128,8 +140,8 @@ impl Description {
         for (name, setting) in &self.settings {
             let path = |field| format!("settings.{name}{field}");
             let accept = |value: &Template| setting.accept(&value.fill(&Nothing)?);
-            at(&path(""), setting.default.fill(&Nothing).map(drop))?;
-            at(&path(".default"), accept(&setting.default))?;
+            let default = (setting.default_in(".")).map_err(|problem| (path(""), problem))?;
+            at(&path(".default"), setting.accept(&default))?;
             at(&path(".variable"), setting.accept(&setting.default_text))?;
             at(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
         }
@@ -144,7 +156,23 @@ impl Description {
             let problem = "there is a program, and requests as well: one of them is enough";
             return refuse("client", problem);
         }
-        let known = self.names(&[&["here", "shared"]]);
+        let in_list = self.names(&[&STATIC, &CLUSTER, &PEER]);
+        let lists = self.server.lists.iter();
+        let lists =
+            lists.filter(|(_, list)| list.of == Of::All && list.each.check(&in_list).is_ok());
+        let lists = Vec::from_iter(lists.map(|(name, _)| name.as_str()));
+        let (in_cluster, on_node) = (
+            self.names(&[&STATIC, &CLUSTER, &lists]),
+            self.node_names(&[]),
+        );
+        let known = |name: &Name| match (in_cluster(name), on_node(name)) {
+            (Err(_), Ok(())) => Err(format!(
+                "`{{{}}}` differs between nodes, but a client program serves all nodes; each request has `node` and \
+                 `address`",
+                name.name
+            )),
+            (checked, _) => checked,
+        };
         texts("client.program", &client.program, &known)?;
         if client.program.is_empty() || client.parallel == 0 {
             let problem = "a command is needed, and `parallel` of 1 at least";
@@ -168,7 +196,7 @@ impl Description {
                 let problem = "`watch` needs `events`, and no other operation has them";
                 return refuse(path, problem);
             }
-            requests(path, [ask], &self.names(&[&OPERATION, own]))?;
+            requests(path, [ask], &self.node_names(&[&OPERATION, own]))?;
         }
         Ok(())
     }
@@ -186,7 +214,7 @@ impl Description {
                 let problem = "`value` is needed: where the answer has what was read";
                 return refuse(path, problem);
             }
-            requests(path, [ask], &self.names(&[&OPERATION]))?;
+            requests(path, [ask], &self.node_names(&[&OPERATION]))?;
         }
         let mut named = self.client.iter().flat_map(|client| &client.own);
         if let Some(name) = named.find(|name| !["read", "list"].contains(&name.as_str())) {
@@ -230,8 +258,7 @@ impl Description {
 
     fn check_server(&self) -> Checked {
         let server = &self.server;
-        let lists = server.lists.keys().chain(server.texts.keys());
-        let on_node = &self.names(&[&NODE, &Vec::from_iter(lists.map(String::as_str))]);
+        let on_node = &self.node_names(&[]);
         texts("server.start", &server.start, on_node)?;
         let entrypoint = server.entrypoint.iter().flatten();
         texts("server.entrypoint", entrypoint, on_node)?;
@@ -245,7 +272,7 @@ impl Description {
             return refuse("server.addresses", problem);
         }
         texts("server.version", &server.version, on_node)?;
-        texts("server.jar", &server.jar, &self.names(&[]))?;
+        texts("server.jar", &server.jar, &self.names(&[&STATIC]))?;
         if let Some(late) = server.late_after
             && !(1..=30_000).contains(&late.0.as_millis())
         {
@@ -268,15 +295,28 @@ impl Description {
             let known = self.names(&[&NODE, &PEER]);
             texts(&format!("server.lists.{name}"), [&list.each], &known)?;
         }
+        // A text hides the list of the same name, and must not expand to itself.
+        let lists = server
+            .lists
+            .keys()
+            .filter(|name| !server.texts.contains_key(*name));
+        let in_text = self.names(&[&NODE, &Vec::from_iter(lists.map(String::as_str))]);
         for (name, text) in &server.texts {
             let both = [&text.first, &text.others];
-            texts(&format!("server.texts.{name}"), both, &self.names(&[&NODE]))?;
+            texts(&format!("server.texts.{name}"), both, &in_text)?;
         }
         requests("server.form", &server.form, on_node)?;
         requests("server.ready", &server.ready.0, on_node)?;
         requests("server.status", &server.status.0, on_node)?;
-        let with_target = self.names(&[&NODE, &TARGET]);
+        let with_target = self.node_names(&[&TARGET]);
         requests("server.transfer", &server.transfer, &with_target)
+    }
+
+    /// Like [`Self::names`], and also accepts everything that has a value on a node.
+    fn node_names(&self, more: &[&[&str]]) -> impl Fn(&Name) -> Result<(), String> + use<> {
+        let defined = self.server.lists.keys().chain(self.server.texts.keys());
+        let defined = Vec::from_iter(defined.map(String::as_str));
+        self.names(&[&more.concat(), &NODE, &defined])
     }
 
     /// Refuses names that mean nothing in a place where these do, and the settings.

@@ -44,12 +44,18 @@ pub enum Means {
 }
 
 impl Setting {
-    /// Makes the texts for people.
-    pub(super) fn complete(&mut self) {
+    /// Makes the texts for people. `here` is the value of `{here}` in the default.
+    pub(in crate::described) fn complete(&mut self, here: &str) {
         let mut given = self.variable.iter().flat_map(std::env::var);
         let given = given.find(|value| !value.is_empty());
-        self.default_text = given.or(self.default.literal()).unwrap_or_default();
+        self.default_text = given.or(self.default_in(here).ok()).unwrap_or_default();
         self.allowed_text = self.allowed();
+    }
+
+    /// Returns the default for a description in the directory `here`.
+    pub(super) fn default_in(&self, here: &str) -> Result<String, String> {
+        let names = |name: &Name| (name.name == "here").then(|| here.to_owned());
+        self.default.fill(&names)
     }
 
     pub(crate) fn values_to_try(&self) -> Vec<String> {
@@ -124,6 +130,8 @@ impl Description {
         let names_it = |text: &Template| text.names().any(is_it);
         let server = &self.server;
         let once = server.prepare.iter().flatten().chain(server.files.values());
+        // The program is located once, before the run.
+        let once = once.chain(server.start.first());
         server.start.iter().any(names_it) && !once.chain(self.client_command()).any(names_it)
     }
 

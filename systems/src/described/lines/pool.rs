@@ -2,8 +2,10 @@
 
 use super::process::{Record, Running};
 use crate::client_clocks::ClientClocks;
-use crate::described::description::{Description, Settings};
-use crate::described::template::{Name, Names, fill_all};
+use crate::described::deployment::Deployment;
+use crate::described::description::Description;
+use crate::described::placeholders::{ClientNames, StaticNames};
+use crate::described::template::fill_all;
 use crate::described::{Installation, placed, programs::find};
 use crate::{Error, Result};
 use parking_lot::Mutex;
@@ -24,15 +26,16 @@ pub(super) const SILENCE: Duration = Duration::from_secs(5);
 const MOST_PROCESSES: usize = 128;
 /// After so many starts without one answer, the program is not to be relied on.
 const FRUITLESS: u64 = 10;
-/// Stands for `{shared}` in the command until a run has that folder. No argument can have it.
-const SHARED: &str = "\0";
 
 /// All processes of one run.
 pub struct Programs {
     pub clocks: Option<ClientClocks>,
     /// Clients that one process serves at a time.
     parallel: usize,
-    command: Vec<String>,
+    /// The located program, unless its name depends on the run.
+    program: Option<String>,
+    /// The program and its arguments in the current run.
+    command: Mutex<Vec<String>>,
     /// What it runs in, if not on this machine as it is.
     container: Mutex<Option<Container>>,
     folder: Mutex<PathBuf>,
@@ -41,7 +44,6 @@ pub struct Programs {
     /// What the processes say on standard error.
     log: Mutex<Option<PathBuf>>,
     pub(super) idle: Mutex<Vec<Seat>>,
-    shared: Mutex<String>,
     pub(super) silence: Duration,
     pub(super) requests: AtomicU64,
     seats: AtomicU64,
@@ -62,16 +64,15 @@ impl Programs {
         installation: &Installation,
     ) -> Result<Self> {
         let client = description.client.as_ref();
-        let names = |name: &Name| match name.name.as_str() {
-            "here" => Some(description.folder.display().to_string()),
-            "shared" => Some(SHARED.into()),
-            _ => Settings(settings).owned(name),
-        };
-        let mut command = fill_all(description.client_command(), &names)
-            .map_err(|error| Error::Setting(format!("client.program: {error}")))?;
+        let (words, names) = (
+            description.client_command(),
+            StaticNames::new(description, settings),
+        );
+        let command = fill_all(words, &names);
+        let mut program = words.first().and_then(|word| word.fill(&names).ok());
         let container =
-            installation.for_client(description, command.first().map_or("", String::as_str))?;
-        if let (Some(program), None) = (command.first_mut(), &container) {
+            installation.for_client(description, program.as_deref().unwrap_or_default())?;
+        if let (Some(program), None) = (&mut program, &container) {
             let found = find(program, &description.folder, &description.server.paths);
             let found = found.ok_or_else(|| {
                 let name = &description.system;
@@ -86,13 +87,14 @@ impl Programs {
                 .filter(|client| client.stamps)
                 .map(|_| ClientClocks::default()),
             parallel: client.map_or(1, |client| client.parallel),
-            command,
+            // Arguments that depend on the run are filled in when it begins.
+            command: Mutex::new(located(command.unwrap_or_default(), &program)),
+            program,
             container: Mutex::new(container),
             folder: Mutex::new(description.folder.clone()),
             files: description.files,
             log: Mutex::default(),
             idle: Mutex::default(),
-            shared: Mutex::default(),
             silence: description
                 .server
                 .late_after
@@ -104,9 +106,17 @@ impl Programs {
     }
 
     /// A new run, with a folder for what the processes say on standard error.
-    pub fn begin(&self, folder: &Path) -> Result<()> {
+    pub fn begin(&self, folder: &Path, deployment: &Deployment) -> Result<()> {
         self.idle.lock().clear();
-        *self.shared.lock() = folder.join(crate::SHARED).display().to_string();
+        let env = deployment.env()?;
+        let names = ClientNames {
+            deployment,
+            env: env.as_ref(),
+            shared: &folder.join(crate::SHARED),
+        };
+        let command = fill_all(deployment.description.client_command(), &names)
+            .map_err(|error| Error::Setting(format!("client.program: {error}")))?;
+        *self.command.lock() = located(command, &self.program);
         *self.log.lock() = Some(folder.join("client.log"));
         for (name, text) in self.files {
             let path = folder.join(name);
@@ -186,7 +196,8 @@ impl Programs {
             let problem = format!("{MOST_PROCESSES} client processes are busy");
             return Err(Error::Failed(problem));
         }
-        let program = self.command.first().cloned().unwrap_or_default();
+        let mut command = self.command.lock().clone();
+        let program = command.first().cloned().unwrap_or_default();
         let wrong =
             |error: std::io::Error| Error::Failed(format!("client program {program}: {error}"));
         let errors = match &*self.log.lock() {
@@ -198,10 +209,6 @@ impl Programs {
                 .into(),
             None => Stdio::null(),
         };
-        let words = self.command.iter();
-        let mut command = words
-            .map(|word| word.replace(SHARED, &self.shared.lock()))
-            .collect();
         if let Some(container) = self.container.lock().as_ref() {
             command = container
                 .command(&container::own_program(), command)
@@ -220,4 +227,12 @@ impl Programs {
             .map_err(wrong)?;
         Running::new(child, &self.record).map_err(wrong)
     }
+}
+
+/// Replaces the first word of a command with the located program.
+fn located(mut command: Vec<String>, program: &Option<String>) -> Vec<String> {
+    if let (Some(first), Some(program)) = (command.first_mut(), program) {
+        first.clone_from(program);
+    }
+    command
 }

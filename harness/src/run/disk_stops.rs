@@ -1,0 +1,110 @@
+//! Tells a deliberate stop at an injected disk fault from a crash.
+//!
+//! A store that cannot write or trust its data is right to stop, and many do so with a panic or a failed assertion. The
+//! checks `crashes` and `log-patterns` excuse that. `recovery` and the history still require the server to come back
+//! without having lost anything.
+
+use super::recovery::SECOND;
+use super::server_logs::ServerLogs;
+use checker::fault_windows::FaultWindow;
+use nemesis::Kind;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+/// A server may take this long to stop after the last error that it saw.
+const GRACE: u64 = 3 * SECOND;
+/// A server may notice an error this long after the fault, for example at its next sync, if it then names the error.
+const MAX_DELAY: u64 = 60 * SECOND;
+/// In a log without times, a stop must be within this many lines of a disk error.
+const NEARBY_LINES: u64 = 40;
+
+/// ENOSPC and EIO as the C library, Go, Rust, Python and Java print them, in lowercase.
+const DISK_ERRORS: [&str; 9] = [
+    "no space left",
+    "enospc",
+    "input/output error",
+    "os error 28",
+    "os error 5)",
+    "disk i/o error",
+    "disk is full",
+    "syncfailedexception",
+    "errno 5]",
+];
+
+/// Returns whether a text mentions a full or failing disk.
+pub fn names_disk_error(text: &str) -> bool {
+    let text = text.to_lowercase();
+    DISK_ERRORS.iter().any(|error| text.contains(error))
+}
+
+/// When one server was allowed to stop.
+#[derive(Default)]
+pub struct DiskStops {
+    periods: Vec<RangeInclusive<u64>>,
+}
+
+impl DiskStops {
+    pub fn new(node: &str, faults: &[FaultWindow], logs: &ServerLogs) -> Self {
+        let mut periods = Vec::new();
+        for fault in faults.iter().filter(|fault| fault.hits(node)) {
+            let end = match fault.kind.parse() {
+                Ok(Kind::DiskFull | Kind::DiskError | Kind::DiskHang) => fault.to,
+                // A server may find the damage, or a copy that it made of it, at any later time.
+                Ok(Kind::Corrupt) => None,
+                _ => continue,
+            };
+            periods.push(fault.from..=end.map_or(u64::MAX, |end| end + GRACE));
+        }
+        if !periods.is_empty() {
+            let faults = periods.clone();
+            logs.read_all(node, |line| {
+                if let Some(time) = line.time.filter(|_| names_disk_error(&line.text)) {
+                    for (period, fault) in periods.iter_mut().zip(&faults) {
+                        if (*fault.start()..=fault.end().saturating_add(MAX_DELAY)).contains(&time)
+                        {
+                            *period = *period.start()..=(*period.end()).max(time + GRACE);
+                        }
+                    }
+                }
+            });
+        }
+        Self { periods }
+    }
+
+    /// Returns whether the server was allowed to stop at this time.
+    pub fn allows(&self, time: u64) -> bool {
+        self.periods.iter().any(|period| period.contains(&time))
+    }
+
+    /// Returns the ranges of line numbers of a log that were written when the server was allowed to stop.
+    pub fn lines(&self, node: &str, file: &Path, logs: &ServerLogs) -> Vec<RangeInclusive<u64>> {
+        let mut ranges: Vec<RangeInclusive<u64>> = Vec::new();
+        if self.periods.is_empty() {
+            return ranges;
+        }
+        // The search for patterns reports a log that cannot be read.
+        let _ = logs.read(node, file, |line| {
+            let reach = match line.time {
+                Some(time) if self.allows(time) => 0,
+                None if names_disk_error(&line.text) => NEARBY_LINES,
+                _ => return,
+            };
+            let (first, last) = (line.number.saturating_sub(reach), line.number + reach);
+            match ranges.last_mut().filter(|range| range.end() + 1 >= first) {
+                Some(range) => *range = *range.start()..=last,
+                None => ranges.push(first..=last),
+            }
+        });
+        ranges
+    }
+}
+
+/// Returns whether a line that matched a pattern of this category can be part of a deliberate stop. Memory errors, data
+/// races and Go's runtime errors never are. A pattern of the description is only if the line names the disk error.
+pub fn can_be_deliberate(category: &str, line: &str) -> bool {
+    match category {
+        "panic" | "fatal" | "assertion" => !line.contains("runtime error:"),
+        "forbidden" => names_disk_error(line),
+        _ => false,
+    }
+}

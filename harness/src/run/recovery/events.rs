@@ -1,0 +1,74 @@
+//! `recovery.jsonl`: what was concluded about the servers during a run, one event per line.
+
+use results::Folder;
+use results::lines::{Lines, read_lines};
+use serde::{Deserialize, Serialize};
+
+pub const FILE: &str = "recovery.jsonl";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Event {
+    /// Nanoseconds since the start of the run, like all times here.
+    pub time: u64,
+    #[serde(flatten)]
+    pub kind: EventKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+pub enum EventKind {
+    /// A server is ready and has caught up.
+    Recovered {
+        node: String,
+    },
+    /// A server stopped working at a disk fault without exiting, and was restarted.
+    Restarted {
+        node: String,
+    },
+    /// A server is certain not to recover.
+    Failed(Finding),
+    /// A server had not recovered when the time was over, but that proves nothing.
+    Undecided(Finding),
+    /// A server whose data were corrupted on purpose had not recovered.
+    Exempt(Finding),
+    /// The copies of these servers agreed under load.
+    ReplicasAgreed {
+        nodes: Vec<String>,
+        keys: usize,
+    },
+    ReplicaDiverged(Finding),
+    StatusViolated(Finding),
+    /// The last recovery was watched to its end. `invariants` is false if the servers' status allows none to be checked.
+    Finished {
+        invariants: bool,
+    },
+    /// An event of a later release.
+    #[serde(other)]
+    Other,
+}
+
+/// Something that is wrong with one server.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Finding {
+    pub node: String,
+    /// A stable name, such as `crash-loop` or `two-leaders`.
+    pub symptom: String,
+    /// A clause that follows the node's name: `exits at every start`.
+    pub description: String,
+    /// The server's own error, where its exit or its response has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// When the server was last seen to be right, and first seen to be wrong.
+    pub last_good: u64,
+    pub first_bad: u64,
+}
+
+/// Opens the file of a run for appending.
+pub fn create(folder: &Folder) -> Result<Lines<Event>, results::Error> {
+    Lines::open(folder.path().join(FILE))
+}
+
+/// Returns the events of a run. Runs of earlier releases have none.
+pub fn read(folder: &Folder) -> Result<Vec<Event>, results::Error> {
+    Ok(read_lines(&folder.path().join(FILE))?.items)
+}

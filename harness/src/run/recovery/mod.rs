@@ -1,0 +1,37 @@
+//! The checks `recovery` and `server-status`, and the comparison of replicas after each recovery.
+//!
+//! Whenever no fault is in force, every server must start, become ready and catch up. A task watches that beside the load,
+//! and writes what it concludes to `recovery.jsonl`, from which the run is checked afterwards.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`task`] | the task, and what the run and the nemesis share with it |
+//! | [`monitor`] | its loop: observes, postpones faults, and ends the run when a server is certain not to recover |
+//! | [`fault_state`] | whether a fault is in force, and what past faults excuse |
+//! | [`observer`] | what is measured on the servers |
+//! | [`progress`] | from the measurements of one server to recovered, advancing or stuck; no I/O |
+//! | [`invariants`] | what a sequence of status reports must never show; no I/O |
+//! | [`events`], [`verdict`] | the file, and the verdicts that follow from it |
+
+pub(super) mod events;
+mod fault_state;
+mod invariants;
+mod monitor;
+mod observer;
+mod progress;
+mod task;
+pub(super) mod verdict;
+
+pub(super) use task::{Control, RecoveryMonitor};
+
+/// Names of the checks in `results.json`.
+pub(crate) const CHECK: &str = "recovery";
+pub(crate) const STATUS_CHECK: &str = "server-status";
+
+/// Times in this module are nanoseconds since the start of the run.
+pub(super) const SECOND: u64 = 1_000_000_000;
+
+/// Formats a time or a duration as `4.2 s`.
+pub(super) fn seconds(nanoseconds: u64) -> String {
+    format!("{:.1} s", nanoseconds as f64 / SECOND as f64)
+}

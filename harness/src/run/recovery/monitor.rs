@@ -1,0 +1,363 @@
+//! Watches the servers recover, from the start of the load until they have recovered from the last fault.
+
+mod conviction;
+
+use super::SECOND;
+use super::events::EventKind;
+use super::observer::Observer;
+use super::progress::{Cluster, Progress, Symptom};
+use super::task::{Control, Reporter};
+use crate::exit::Result;
+use crate::run::replicas::{Comparison, LiveComparison};
+use crate::watch::recent::Recent;
+use itertools::Itertools;
+use nemesis::Context;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use testbed::{NodeId, Process};
+use tokio::time::sleep;
+
+pub const TICK: Duration = Duration::from_millis(100);
+/// Interval between measurements of a server that takes long to recover, which they must not slow down.
+const SLOW_TICK: Duration = Duration::from_millis(400);
+/// Time without progress, summed over the pauses between faults, after which the next fault waits for the server.
+const POSTPONE_AFTER: u64 = 4 * SECOND;
+/// Maximum time from the end of a random fault for which the next one waits for the comparison of replicas.
+const COMPARISON_WAIT: u64 = 2 * SECOND;
+/// Maximum extension of a timeout for backoff after a long fault. TCP never waits longer between two retransmissions.
+const MAX_BACKOFF: u64 = 120 * SECOND;
+/// How long Linux keeps a closed connection in TIME_WAIT, during which a server without `SO_REUSEADDR` cannot bind.
+const TIME_WAIT: u64 = 60 * SECOND;
+
+#[derive(Clone, Copy)]
+pub struct Settings {
+    /// Maximum time from a server's start to its first response, as the store declares it.
+    pub answers_within: u64,
+    pub is_probed: bool,
+    /// Whether the user wrote the schedule, whose times a routine comparison must not shift.
+    pub is_scheduled: bool,
+}
+
+pub struct Monitor<'a> {
+    ctx: &'a Context,
+    control: &'a Control,
+    reporter: &'a Reporter,
+    recent: &'a Recent,
+    observer: Observer,
+    comparison: Option<LiveComparison>,
+    servers: Vec<Server>,
+    settings: Settings,
+    /// The fault-free period that `servers` describes, and the last one in which replicas were compared.
+    period: Option<u32>,
+    compared_period: u32,
+    measured_at: u64,
+}
+
+struct Server {
+    node: NodeId,
+    process: Option<Process>,
+    progress: Progress,
+    last_good: u64,
+    /// When it first made no progress without a fault, since it last made some.
+    first_bad: Option<u64>,
+    /// For how long it has made none, without the time under faults.
+    stuck_for: u64,
+    /// Whether this process has lived through a disk fault, at which it may have stopped working without exiting.
+    may_have_halted: bool,
+    /// Whether its position has ever grown. That of a witness, which stores no data, never does.
+    has_advanced: bool,
+}
+
+impl Server {
+    fn new(node: &NodeId) -> Self {
+        Self {
+            node: node.clone(),
+            process: None,
+            progress: Progress::new(0),
+            last_good: 0,
+            first_bad: None,
+            stuck_for: 0,
+            may_have_halted: false,
+            has_advanced: false,
+        }
+    }
+}
+
+impl<'a> Monitor<'a> {
+    pub fn new(
+        ctx: &'a Context,
+        control: &'a Control,
+        reporter: &'a Reporter,
+        recent: &'a Recent,
+        observer: Observer,
+        comparison: Option<LiveComparison>,
+        settings: Settings,
+    ) -> Self {
+        Self {
+            servers: ctx
+                .env
+                .nodes()
+                .iter()
+                .map(|node| Server::new(node.id()))
+                .collect(),
+            ctx,
+            control,
+            reporter,
+            recent,
+            observer,
+            comparison,
+            settings,
+            period: None,
+            compared_period: 0,
+            measured_at: 0,
+        }
+    }
+
+    /// Returns when a server is certain not to recover, or after the load when all have recovered or the time is over.
+    pub async fn run(&mut self) -> Result<()> {
+        // When the load ended.
+        let mut finishing: Option<u64> = None;
+        loop {
+            let hurry = *self.control.finishing.lock();
+            if finishing.is_none() && hurry.is_some() {
+                finishing = Some(self.ctx.clock.now());
+                self.servers
+                    .iter_mut()
+                    .for_each(|server| server.progress.verify_again());
+            }
+            let period = self.control.fault_free_period();
+            if period.is_none() && finishing.is_none() {
+                *self.control.postponement.lock() = None;
+                sleep(TICK).await;
+                continue;
+            }
+            let cluster = self.measure(period).await?;
+            if self.control.fault_free_period() != period {
+                continue;
+            }
+            let now = self.ctx.clock.now();
+            if self.convict(now, &cluster).await? {
+                self.control.supervisor.abandon();
+                self.control.failed.send_replace(true);
+                return Ok(());
+            }
+            self.restart_halted()?;
+            let all_recovered = self
+                .servers
+                .iter()
+                .all(|server| server.progress.is_recovered);
+            match finishing {
+                Some(_) if all_recovered => return Ok(()),
+                Some(since) if now >= since + self.final_timeout(hurry == Some(true)) => {
+                    return self.give_up(now, &cluster).await;
+                }
+                Some(_) => self.show_waiting(),
+                None => {
+                    *self.control.postponement.lock() = self.postponement(now);
+                    if let (true, Some(period)) = (all_recovered, period) {
+                        self.compare_replicas(period).await?;
+                    }
+                }
+            }
+            let takes_long = !all_recovered && now >= self.free_since() + 2 * SECOND;
+            sleep(if takes_long { SLOW_TICK } else { TICK }).await;
+        }
+    }
+
+    fn free_since(&self) -> u64 {
+        self.control.faults.lock().free_since
+    }
+
+    /// Returns how long a server may make no progress.
+    fn stall_timeout(&self) -> u64 {
+        let backoff = self.control.faults.lock().last_duration.min(MAX_BACKOFF);
+        (2 * self.settings.answers_within).max(10 * SECOND) + backoff
+    }
+
+    /// Returns how long the end of the run waits for servers that are advancing.
+    fn final_timeout(&self, hurry: bool) -> u64 {
+        let faults = self.control.faults.lock();
+        let is_exempt = |server: &Server| faults.corrupted.contains(server.node.as_str());
+        let mut waiting = self
+            .servers
+            .iter()
+            .filter(|server| !server.progress.is_recovered);
+        let only_exempt = waiting.all(is_exempt);
+        drop(faults);
+        match (hurry, only_exempt) {
+            (true, _) => self.settings.answers_within.min(5 * SECOND),
+            (false, true) => self.settings.answers_within,
+            (false, false) => 3 * self.stall_timeout(),
+        }
+    }
+
+    async fn measure(&mut self, period: Option<u32>) -> Result<Cluster> {
+        let since = self.free_since();
+        let is_new_period = std::mem::replace(&mut self.period, period) != period;
+        let disk_faulted = std::mem::take(&mut self.control.faults.lock().newly_disk_faulted);
+        for server in &mut self.servers {
+            let process = self.ctx.process(&server.node);
+            let is_new_process = server.process != process;
+            server.may_have_halted |= disk_faulted.contains(server.node.as_str());
+            server.may_have_halted &= !is_new_process;
+            if is_new_period {
+                server.progress = Progress::new(since);
+            } else if is_new_process {
+                server.progress = Progress::new(self.ctx.clock.now());
+            }
+            server.process = process;
+        }
+        let progress = Vec::from_iter(self.servers.iter().map(|server| &server.progress));
+        let (measurements, cluster) = self.observer.measure(&progress, since).await;
+        if self.control.fault_free_period() != period {
+            return Ok(cluster);
+        }
+        let now = self.ctx.clock.now();
+        let elapsed = now.saturating_sub(std::mem::replace(&mut self.measured_at, now).max(since));
+        let holds_all_data = self.observer.has_own_reads();
+        let takes_writes = !self.settings.is_probed || self.recent.written_at() > Some(since);
+        for (server, mut measurement) in self.servers.iter_mut().zip(measurements) {
+            let before = &server.progress;
+            let has_advanced =
+                !before.position.is_empty() && measurement.position > before.position;
+            server.has_advanced |= has_advanced;
+            if !server.has_advanced && !holds_all_data && measurement.position == [0] {
+                measurement.position.clear();
+            }
+            if self
+                .control
+                .supervisor
+                .crash_loop(&server.node, now)
+                .is_some()
+            {
+                measurement.not_ready = Some("it exits at every start".into());
+                server.progress.verify_again();
+            }
+            let was_recovered = server.progress.is_recovered;
+            server.progress.observe(now, measurement, &cluster);
+            let progress = &server.progress;
+            if progress.is_recovered && (takes_writes || !server.may_have_halted) {
+                (server.first_bad, server.stuck_for, server.may_have_halted) = (None, 0, false);
+                if progress.latest.responds && (has_advanced || !progress.is_behind()) {
+                    server.last_good = now;
+                }
+            } else if has_advanced && progress.symptom() != Symptom::SnapshotLoop
+                || progress.latest.is_working
+            {
+                (server.first_bad, server.stuck_for) = (None, 0);
+            } else {
+                server
+                    .first_bad
+                    .get_or_insert(progress.stuck_since().max(server.last_good));
+                server.stuck_for += elapsed;
+            }
+            if progress.is_recovered && !was_recovered {
+                let node = server.node.to_string();
+                self.reporter.record(EventKind::Recovered { node })?;
+            }
+        }
+        Ok(cluster)
+    }
+
+    /// Restarts servers that stopped working at a disk fault without exiting, as their operator would.
+    fn restart_halted(&mut self) -> Result<()> {
+        let timeout = POSTPONE_AFTER.max(self.settings.answers_within / 3);
+        for server in &mut self.servers {
+            if server.may_have_halted && server.stuck_for >= timeout {
+                server.may_have_halted = false;
+                self.control.supervisor.request_restart(&server.node);
+                let node = server.node.to_string();
+                self.reporter.record(EventKind::Restarted { node })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn postponement(&self, now: u64) -> Option<String> {
+        let free_for = now.saturating_sub(self.free_since());
+        if free_for < 2 * self.stall_timeout() + TIME_WAIT {
+            for server in self.servers.iter().filter(|server| !self.is_exempt(server)) {
+                if self
+                    .control
+                    .supervisor
+                    .crash_loop(&server.node, now)
+                    .is_some()
+                {
+                    return Some(format!("{} exits at every start", server.node));
+                }
+                if server.stuck_for >= POSTPONE_AFTER && free_for < 2 * self.stall_timeout() {
+                    return Some(format!("{} makes no progress", server.node));
+                }
+            }
+        }
+        let is_due = self.comparison.is_some()
+            && self
+                .period
+                .is_some_and(|period| period > self.compared_period);
+        (is_due && !self.settings.is_scheduled && free_for < COMPARISON_WAIT)
+            .then(|| "replicas are being compared".into())
+    }
+
+    async fn compare_replicas(&mut self, period: u32) -> Result<()> {
+        let Some(comparison) = self
+            .comparison
+            .as_mut()
+            .filter(|_| period > self.compared_period)
+        else {
+            return Ok(());
+        };
+        self.compared_period = period;
+        let control = self.control;
+        let outcome = tokio::select! {
+            outcome = comparison.compare(&control.is_confirming_divergence) => outcome,
+            () = async {
+                // The next fault must not wait longer than it was promised to.
+                while control.fault_free_period() == Some(period) {
+                    if self.ctx.clock.now() >= control.faults.lock().free_since + COMPARISON_WAIT {
+                        *control.postponement.lock() = None;
+                    }
+                    sleep(TICK / 5).await;
+                }
+            } => Comparison::Inconclusive,
+        };
+        let is_undisturbed = control.fault_free_period() == Some(period)
+            && self
+                .servers
+                .iter()
+                .all(|server| self.ctx.process(&server.node) == server.process);
+        let recorded = match outcome {
+            Comparison::Agreed { nodes, keys } => self
+                .reporter
+                .record(EventKind::ReplicasAgreed { nodes, keys }),
+            Comparison::Diverged(finding) if is_undisturbed => {
+                self.comparison = None;
+                self.reporter.record(EventKind::ReplicaDiverged(finding))
+            }
+            _ => Ok(()),
+        };
+        control
+            .is_confirming_divergence
+            .store(false, Ordering::Relaxed);
+        *control.postponement.lock() = None;
+        recorded
+    }
+
+    fn show_waiting(&self) {
+        let waiting = self
+            .servers
+            .iter()
+            .filter(|server| !server.progress.is_recovered);
+        let nodes = waiting.map(|server| &server.node).join(", ");
+        self.reporter
+            .progress
+            .show(format!("waiting for {nodes} to recover"));
+    }
+
+    fn is_exempt(&self, server: &Server) -> bool {
+        self.control
+            .faults
+            .lock()
+            .corrupted
+            .contains(server.node.as_str())
+    }
+}

@@ -1,0 +1,239 @@
+//! When a server is certain not to recover, what speaks against blaming the store for it, and how it is described.
+
+use super::{Monitor, Server, TIME_WAIT};
+use crate::exit::Result;
+use crate::run::disk_stops::names_disk_error;
+use crate::run::recovery::events::{EventKind, Finding};
+use crate::run::recovery::progress::{Cluster, Symptom};
+use crate::run::recovery::{SECOND, seconds};
+use itertools::Itertools;
+use nemesis::CrashLoop;
+use std::time::Duration;
+use systems::last_words;
+
+/// Timeout of the request that a server must fail before it is called unresponsive or not ready.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// Minimum number of failed starts that make a crash loop certain.
+const MIN_FAILED_STARTS: usize = 3;
+
+impl Monitor<'_> {
+    /// Records the servers that are certain not to recover, and returns whether there are any.
+    pub(super) async fn convict(&self, now: u64, cluster: &Cluster) -> Result<bool> {
+        let mut is_certain = false;
+        for server in &self.servers {
+            is_certain = is_certain
+                || self.has_failed(server, now) && self.doubt(server, now, cluster).await.is_none();
+        }
+        if !is_certain {
+            return Ok(false);
+        }
+        for server in self.servers.iter().filter(|server| !self.is_exempt(server)) {
+            // Servers that broke together are reported together, even if one needs another start to be certain.
+            let crash_loop = self.control.supervisor.crash_loop(&server.node, now);
+            let keeps_exiting =
+                crash_loop.is_some_and(|crash_loop| crash_loop.exits.len() >= MIN_FAILED_STARTS);
+            if keeps_exiting || self.has_failed(server, now) {
+                self.reporter
+                    .record(EventKind::Failed(self.finding(server, now, cluster)))?;
+            }
+        }
+        Ok(true)
+    }
+
+    fn has_failed(&self, server: &Server, now: u64) -> bool {
+        let Some(crash_loop) = self.control.supervisor.crash_loop(&server.node, now) else {
+            return server.progress.has_failed(now, self.stall_timeout());
+        };
+        // A correct server may refuse to start for a while, until a lease or a lock of its predecessor has expired.
+        let is_port_busy = crash_loop
+            .first_error
+            .to_lowercase()
+            .contains("address already in use");
+        let timeout =
+            self.settings.answers_within.max(5 * SECOND) + if is_port_busy { TIME_WAIT } else { 0 };
+        let since = self.free_since();
+        let exits = Vec::from_iter(crash_loop.exits.into_iter().filter(|exit| *exit >= since));
+        exits.len() >= MIN_FAILED_STARTS && exits[exits.len() - 1] - exits[0] >= timeout
+    }
+
+    /// Returns why the store may not be to blame for the state of this server.
+    async fn doubt(&self, server: &Server, now: u64, cluster: &Cluster) -> Option<String> {
+        let crash_loop = self.control.supervisor.crash_loop(&server.node, now);
+        let is_damaged = |other: &Server| self.is_exempt(other) && !other.progress.is_recovered;
+        let is_exiting = |other: &Server| {
+            self.control
+                .supervisor
+                .crash_loop(&other.node, now)
+                .is_some()
+        };
+        if self.is_exempt(server) {
+            return Some("its data were corrupted on purpose".into());
+        }
+        if !cluster.commits && self.servers.iter().any(is_damaged) {
+            return Some(
+                "it may be waiting for a server whose data were corrupted on purpose".into(),
+            );
+        }
+        let is_advancing = |other: &Server| {
+            !other.progress.is_recovered
+                && now < other.progress.stuck_since() + self.stall_timeout() / 2
+        };
+        let is_awaited = |other: &Server| {
+            other.node != server.node && (is_exiting(other) || is_advancing(other))
+        };
+        if !cluster.commits && crash_loop.is_none() && self.servers.iter().any(is_awaited) {
+            return Some("it may be waiting for a server that has not started".into());
+        }
+        let (in_force, had_disk_fault) = {
+            let faults = self.control.faults.lock();
+            (
+                faults.in_force(),
+                faults.disk_faulted.contains(server.node.as_str()),
+            )
+        };
+        if let Some(fault) = in_force {
+            return Some(format!("fault {fault} could not be healed"));
+        }
+        if let Some(CrashLoop {
+            host_lost,
+            first_error,
+            ..
+        }) = &crash_loop
+        {
+            if *host_lost {
+                return Some("its machine went down".into());
+            }
+            if !had_disk_fault && names_disk_error(first_error) {
+                return Some("its disk failed, although no disk fault was injected".into());
+            }
+        }
+        if let Some(helper) = self.ctx.system.failed_helpers().into_values().next() {
+            return Some(helper.lines().next().unwrap_or_default().to_owned());
+        }
+        let (node, Some(process)) = (self.ctx.node(&server.node).ok()?, &server.process) else {
+            return Some("its server could not be launched".into());
+        };
+        if let Err(error) = node.state(process).await {
+            return Some(format!("its machine cannot be reached: {error}"));
+        }
+        // On an overloaded machine, the usual requests may all have timed out.
+        if let (None, Some(monitor)) = (&crash_loop, self.ctx.system.monitor()) {
+            let last_request = match server.progress.symptom() {
+                Symptom::Unresponsive => monitor
+                    .status(&server.node, LAST_REQUEST_TIMEOUT)
+                    .await
+                    .is_ok(),
+                Symptom::NotReady => monitor
+                    .check_ready(&server.node, LAST_REQUEST_TIMEOUT)
+                    .await
+                    .is_ok(),
+                Symptom::Stalled | Symptom::SnapshotLoop => false,
+            };
+            if last_request {
+                return Some("it responds, although slowly".into());
+            }
+        }
+        let disk = node.disk()?;
+        let error = tokio::task::spawn_blocking(move || disk.probe())
+            .await
+            .ok()?
+            .err()?;
+        Some(format!("its disk still fails: {error}"))
+    }
+
+    /// Records the servers that have not recovered in time without being proved stuck.
+    pub(super) async fn give_up(&self, now: u64, cluster: &Cluster) -> Result<()> {
+        for server in self
+            .servers
+            .iter()
+            .filter(|server| !server.progress.is_recovered)
+        {
+            let mut finding = self.finding(server, now, cluster);
+            let is_advancing = now < server.progress.stuck_since() + self.stall_timeout();
+            let why = match self.doubt(server, now, cluster).await {
+                Some(doubt) => doubt,
+                None if is_advancing => {
+                    "it may only be slow; raise `answers-within` to wait longer".into()
+                }
+                None if !cluster.commits => "no server commits writes".into(),
+                None => "it serves clients".into(),
+            };
+            let after = seconds(now.saturating_sub(self.free_since()));
+            let state = self.describe_state(server, cluster);
+            finding.description = format!(
+                "had not recovered after {after} without faults: {state}. That proves no failure, since {why}"
+            );
+            self.reporter.record(if self.is_exempt(server) {
+                EventKind::Exempt(finding)
+            } else {
+                EventKind::Undecided(finding)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn describe_state(&self, server: &Server, cluster: &Cluster) -> String {
+        let progress = &server.progress;
+        match progress.symptom() {
+            Symptom::Unresponsive => "it does not respond".into(),
+            Symptom::NotReady => "it is not ready".into(),
+            Symptom::Stalled | Symptom::SnapshotLoop => format!(
+                "its {} is {}, the newest is {}",
+                self.observer.position_name(),
+                progress.position.iter().join("/"),
+                cluster.head.iter().join("/")
+            ),
+        }
+    }
+
+    fn finding(&self, server: &Server, now: u64, cluster: &Cluster) -> Finding {
+        let progress = &server.progress;
+        let mut finding = Finding {
+            node: server.node.to_string(),
+            last_good: server.last_good,
+            first_bad: server.first_bad.unwrap_or(now),
+            error: progress.latest.not_ready.as_deref().map(last_words::cause),
+            ..Finding::default()
+        };
+        if let Some(CrashLoop {
+            exits, first_error, ..
+        }) = self.control.supervisor.crash_loop(&server.node, now)
+        {
+            finding.symptom = "crash-loop".into();
+            finding.description = format!(
+                "exits at every start ({} times in {})",
+                exits.len(),
+                seconds(exits[exits.len() - 1] - exits[0])
+            );
+            finding.error = Some(last_words::cause(&first_error));
+            finding.first_bad = finding
+                .first_bad
+                .min(exits[0])
+                .max(exits[0].min(self.free_since()));
+            finding.last_good = finding.last_good.min(finding.first_bad);
+            return finding;
+        }
+        let duration = seconds(now.saturating_sub(progress.stuck_since()));
+        let state = self.describe_state(server, cluster);
+        let (symptom, description) = match progress.symptom() {
+            Symptom::Unresponsive => ("unresponsive", format!("has not responded for {duration}")),
+            Symptom::NotReady => (
+                "not-ready",
+                format!("has not become ready in {duration} while the others commit"),
+            ),
+            Symptom::Stalled => (
+                "stalled",
+                format!("has made no progress for {duration} while the others commit ({state})"),
+            ),
+            Symptom::SnapshotLoop => (
+                "snapshot-loop",
+                format!(
+                    "has installed {} snapshots in {duration} and never follows the log ({state})",
+                    progress.snapshots
+                ),
+            ),
+        };
+        (finding.symptom, finding.description) = (symptom.into(), description);
+        finding
+    }
+}

@@ -1,0 +1,200 @@
+//! The background task of the recovery checks, and what it shares with the rest of the run.
+
+use super::events::{self, Event, EventKind};
+use super::fault_state::FaultState;
+use super::invariants::Invariants;
+use super::monitor::{Monitor, Settings, TICK};
+use super::observer::Observer;
+use crate::exit::{Failure, Result};
+use crate::interrupt::Interrupt;
+use crate::run::prepare::Prepared;
+use crate::run::replicas::{LiveComparison, Written};
+use crate::watch::recent::Recent;
+use checker::history::faults::FaultRecord;
+use nemesis::{Context, FaultJournal, Supervisor};
+use parking_lot::Mutex;
+use results::Folder;
+use results::lines::Lines;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+/// What the monitor shares with the rest of the run.
+#[derive(Default)]
+pub struct Control {
+    pub supervisor: Supervisor,
+    pub(super) faults: Mutex<FaultState>,
+    pub(super) postponement: Mutex<Option<String>>,
+    pub(super) is_confirming_divergence: AtomicBool,
+    nemesis_has_finished: AtomicBool,
+    /// Set when the load is over; true if the monitor is to hurry because the verdict no longer depends on it.
+    pub(super) finishing: Mutex<Option<bool>>,
+    /// Turns true when a server is certain not to recover.
+    pub failed: watch::Sender<bool>,
+}
+
+impl Control {
+    pub fn note_fault(&self, record: &FaultRecord) {
+        self.faults.lock().note(record);
+    }
+
+    /// Returns why the next fault should wait, if it should.
+    pub fn postponement(&self) -> Option<String> {
+        if self.is_confirming_divergence.load(Ordering::Relaxed) {
+            return Some("replicas seem to differ".into());
+        }
+        self.postponement.lock().clone()
+    }
+
+    /// Has the monitor take over the restarting of servers.
+    pub fn nemesis_has_finished(&self) {
+        self.nemesis_has_finished.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the number of faults so far, if none is in force.
+    pub(super) fn fault_free_period(&self) -> Option<u32> {
+        let faults = self.faults.lock();
+        faults.in_force().is_none().then_some(faults.begun)
+    }
+}
+
+/// A handle of the running task. Dropping it stops the task.
+pub struct RecoveryMonitor {
+    pub control: Arc<Control>,
+    task: tokio::task::JoinSet<Result<()>>,
+}
+
+impl RecoveryMonitor {
+    /// Starts the task. It sets `violated` as soon as the run is certain to be invalid.
+    pub fn start(
+        prepared: &Prepared,
+        ctx: Context,
+        folder: &Folder,
+        (recent, written): (Recent, Written),
+        progress: crate::progress::Progress,
+        violated: watch::Sender<bool>,
+    ) -> Result<Self> {
+        let control = Arc::new(Control::default());
+        let answers_within = crate::run::servers::answer_within(ctx.system.as_ref());
+        let reporter = Reporter {
+            events: events::create(folder)?,
+            clock: ctx.clock,
+            progress,
+            violated,
+        };
+        // A plan that paces itself measures recovery times, which the reads of a comparison would disturb.
+        let spec = &prepared.spec;
+        let compares = spec.compare_replicas && spec.nodes > 1 && !prepared.plan.paces_itself();
+        let comparison = compares.then(|| LiveComparison::new(ctx.clone(), written));
+        let probes = prepared.probes;
+        let settings = Settings {
+            answers_within: answers_within.as_nanos() as u64,
+            is_probed: probes.is_some(),
+            is_scheduled: !spec.schedule.is_empty(),
+        };
+        let (journal, shared) = (FaultJournal::create(folder.path())?, control.clone());
+        let mut task = tokio::task::JoinSet::new();
+        task.spawn(async move {
+            let observer = Observer::new(ctx.clone(), recent.clone(), probes).await;
+            let checks_status = !observer.has_several_logs;
+            let mut invariants = Invariants::new(settings.answers_within);
+            let mut monitor = Monitor::new(&ctx, &shared, &reporter, &recent, observer, comparison, settings);
+            tokio::select! {
+                watched = monitor.run() => watched?,
+                failure = supervise(&shared, &ctx, &journal) => return Err(failure),
+                failure = check_status(&mut invariants, &shared, &recent, &reporter), if checks_status => return Err(failure),
+            }
+            reporter.record(EventKind::Finished {
+                invariants: invariants.is_applicable,
+            })
+        });
+        Ok(Self { control, task })
+    }
+
+    /// Waits until every server has recovered, one is certain not to, or the time is over.
+    pub async fn finish(&mut self, hurry: bool, interrupt: &Interrupt) -> Result<()> {
+        *self.control.finishing.lock() = Some(hurry);
+        let joined = tokio::select! {
+            joined = self.task.join_next() => joined,
+            () = interrupt.comes() => {
+                *self.control.finishing.lock() = Some(true);
+                self.task.join_next().await
+            }
+        };
+        match joined {
+            Some(Err(error)) => Err(Failure::harness(format!(
+                "the recovery monitor failed: {error}"
+            ))),
+            Some(Ok(watched)) => watched,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Writes events to the file, and announces violations.
+pub(super) struct Reporter {
+    events: Lines<Event>,
+    clock: nemesis::Clock,
+    pub progress: crate::progress::Progress,
+    violated: watch::Sender<bool>,
+}
+
+impl Reporter {
+    pub fn record(&self, kind: EventKind) -> Result<()> {
+        if let EventKind::Failed(finding)
+        | EventKind::ReplicaDiverged(finding)
+        | EventKind::StatusViolated(finding) = &kind
+        {
+            self.progress.note(&format!(
+                "violation: {} {}",
+                finding.node, finding.description
+            ));
+            self.violated.send_replace(true);
+        }
+        let time = self.clock.now();
+        Ok(self.events.append(&Event { time, kind })?)
+    }
+}
+
+/// Restarts servers once the nemesis no longer does. Returns only if the journal cannot be written.
+async fn supervise(control: &Control, ctx: &Context, journal: &FaultJournal) -> Failure {
+    loop {
+        if control.nemesis_has_finished.load(Ordering::Relaxed)
+            && let Err(error) = control.supervisor.poll(ctx, journal, &|_| true).await
+        {
+            return error.into();
+        }
+        sleep(2 * TICK).await;
+    }
+}
+
+/// Checks the status samples up to the first violation. Returns only if that cannot be recorded.
+async fn check_status(
+    invariants: &mut Invariants,
+    control: &Control,
+    recent: &Recent,
+    reporter: &Reporter,
+) -> Failure {
+    let finding = loop {
+        sleep(TICK).await;
+        let faults = control.faults.lock();
+        let found = recent.all_newest().iter().find_map(|sample| {
+            if faults.resets(&sample.node) {
+                invariants.forget(&sample.node);
+            } else if !sample.up || faults.stalls(&sample.node) {
+                invariants.interrupt(&sample.node);
+            } else {
+                return invariants.observe(sample);
+            }
+            None
+        });
+        if let Some(finding) = found {
+            break finding;
+        }
+    };
+    match reporter.record(EventKind::StatusViolated(finding)) {
+        Ok(()) => std::future::pending().await,
+        Err(failure) => failure,
+    }
+}

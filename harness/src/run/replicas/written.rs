@@ -1,0 +1,101 @@
+//! The objects that the workload writes, as far as they can be read without changing them.
+
+use checker::store::{self, Shape};
+use checker::{Event, Key, Mop, Op};
+use nemesis::Clock;
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use workloads::{Context, Generator, Next};
+
+/// A list or set sorts first: it keeps the trace of every write.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Object {
+    List(Key),
+    Register(Key),
+}
+
+impl Object {
+    pub(super) fn read(&self) -> Op {
+        match self.clone() {
+            Object::List(key) => Op::List { key },
+            Object::Register(key) => Op::Read { key },
+        }
+    }
+
+    pub(super) fn key(&self) -> &Key {
+        let (Object::List(key) | Object::Register(key)) = self;
+        key
+    }
+}
+
+/// When an object was written and compared, in nanoseconds since the start of the run.
+#[derive(Clone, Copy)]
+pub(super) struct Writes {
+    /// When the last write was invoked.
+    pub last: u64,
+    /// When all copies were last known to be right: at the last comparison, or else before the first write.
+    pub agreed_at: u64,
+}
+
+/// The objects that have been written so far. Clones share them.
+#[derive(Clone, Default)]
+pub struct Written(Arc<Mutex<BTreeMap<Object, Writes>>>);
+
+impl Written {
+    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<Object, Writes>> {
+        self.0.lock()
+    }
+}
+
+/// A generator that records what the generator inside it writes.
+pub struct Noting<G> {
+    pub generator: G,
+    pub written: Written,
+    pub clock: Clock,
+}
+
+impl<G: Generator> Generator for Noting<G> {
+    fn next(&mut self, ctx: &Context<'_>) -> Next {
+        let next = self.generator.next(ctx);
+        if let Next::Op(_, op) = &next {
+            for_each_written(op, |object| {
+                let (last, mut written) = (self.clock.now(), self.written.lock());
+                let first = Writes {
+                    last,
+                    agreed_at: last,
+                };
+                written.entry(object).or_insert(first).last = last;
+            });
+        }
+        next
+    }
+
+    fn observe(&mut self, event: &Event) {
+        self.generator.observe(event);
+    }
+}
+
+fn for_each_written(op: &Op, mut note: impl FnMut(Object)) {
+    let list = |key: &Key| Object::List(key.clone());
+    let register = |key: &Key| Object::Register(key.clone());
+    match op {
+        Op::Add { key, .. } if store::shape(key) == Shape::Set => note(list(key)),
+        Op::Append { key, .. } => note(list(key)),
+        Op::Write { key, .. }
+        | Op::Cas { key, .. }
+        | Op::Concat { key, .. }
+        | Op::Add { key, .. } => note(register(key)),
+        Op::Transfer { from, to, .. } => [register(from), register(to)].into_iter().for_each(note),
+        Op::Txn { ops } => {
+            for step in ops.iter() {
+                match step {
+                    Mop::Write { key, .. } => note(register(key)),
+                    Mop::Append { key, .. } => note(list(key)),
+                    _ => {}
+                }
+            }
+        }
+        _ => {}
+    }
+}

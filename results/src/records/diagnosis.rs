@@ -1,0 +1,155 @@
+//! What helps to find the cause of a violation: the first node that was seen to be wrong, and the errors that clients saw.
+//!
+//! Both are stored in `results.json` as details of a check.
+
+use checker::Verdict;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The first node that was seen to be wrong. Times are milliseconds since the start of the run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Suspect {
+    pub node: String,
+    /// A clause that follows the node's name: `exited unexpectedly`.
+    pub description: String,
+    /// 0 if the node was never verified.
+    pub last_good_ms: f64,
+    pub first_bad_ms: f64,
+    /// Numbers of the faults that were in force between these two times.
+    pub faults: Vec<u32>,
+    /// These faults and the node's log, in the order of time.
+    pub timeline: Vec<TimelineEntry>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TimelineEntry {
+    pub time_ms: f64,
+    pub kind: EntryKind,
+    /// `fault 3`, `n2` or `server.log:212`.
+    pub source: String,
+    pub text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum EntryKind {
+    Fault,
+    /// What the harness saw of the node.
+    State,
+    /// The first log line with a certain error.
+    Error,
+    /// Any other log line.
+    #[serde(other)]
+    Log,
+}
+
+/// A distinct error of clients. Times are milliseconds since the start of the run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClientError {
+    /// The first of the errors that differ only in numbers.
+    pub error: String,
+    /// How many operations of the workload, and how many probes, ended with it.
+    pub operations: u64,
+    pub probes: u64,
+    /// The nodes that the requests were sent to.
+    pub nodes: BTreeSet<String>,
+    pub first_ms: f64,
+    pub last_ms: f64,
+}
+
+impl Suspect {
+    /// Its key among the details of the check that saw the node.
+    pub const DETAIL: &str = "first_wrong_node";
+
+    /// Takes times in nanoseconds.
+    pub fn new(node: &str, description: &str, last_good: u64, first_bad: u64) -> Self {
+        Self {
+            node: node.to_owned(),
+            description: description.to_owned(),
+            last_good_ms: milliseconds(last_good),
+            first_bad_ms: milliseconds(first_bad),
+            faults: Vec::new(),
+            timeline: Vec::new(),
+        }
+    }
+
+    pub fn attach_to(&self, verdict: &mut Verdict) {
+        verdict
+            .details
+            .insert(Self::DETAIL.into(), serde_json::json!(self));
+    }
+
+    /// Returns the suspect of a run, with the name of the check that saw it.
+    pub fn find(checks: &BTreeMap<String, Verdict>) -> Option<(&str, Self)> {
+        find_detail(checks, Self::DETAIL)
+    }
+}
+
+impl TimelineEntry {
+    /// Takes the time in nanoseconds.
+    pub fn new(time: u64, kind: EntryKind, source: &str, text: &str) -> Self {
+        Self {
+            time_ms: milliseconds(time),
+            kind,
+            source: source.to_owned(),
+            text: text.to_owned(),
+        }
+    }
+
+    /// Returns its time in nanoseconds.
+    pub fn time(&self) -> u64 {
+        (self.time_ms * 1e6) as u64
+    }
+}
+
+impl ClientError {
+    /// The key of the list among the details of the check `stats`.
+    pub const DETAIL: &str = "client_errors";
+
+    /// Takes the time of the first occurrence in nanoseconds. [`note`](Self::note) counts it.
+    pub fn new(error: String, time: u64) -> Self {
+        Self {
+            error,
+            operations: 0,
+            probes: 0,
+            nodes: BTreeSet::new(),
+            first_ms: milliseconds(time),
+            last_ms: milliseconds(time),
+        }
+    }
+
+    /// Counts an occurrence that is no earlier than the others.
+    pub fn note(&mut self, time: u64, node: Option<&str>, is_probe: bool) {
+        self.operations += u64::from(!is_probe);
+        self.probes += u64::from(is_probe);
+        self.nodes.extend(node.map(str::to_owned));
+        self.last_ms = milliseconds(time);
+    }
+
+    /// Returns the errors of a run, the most frequent first, or `None` if they were not counted.
+    pub fn find(checks: &BTreeMap<String, Verdict>) -> Option<Vec<Self>> {
+        Some(find_detail(checks, Self::DETAIL)?.1)
+    }
+}
+
+fn find_detail<'a, T: DeserializeOwned>(
+    checks: &'a BTreeMap<String, Verdict>,
+    key: &str,
+) -> Option<(&'a str, T)> {
+    let mut checks = checks.iter();
+    checks.find_map(|(name, verdict)| {
+        Some((
+            name.as_str(),
+            T::deserialize(verdict.details.get(key)?).ok()?,
+        ))
+    })
+}
+
+fn milliseconds(nanoseconds: u64) -> f64 {
+    (nanoseconds / 1_000) as f64 / 1e3
+}

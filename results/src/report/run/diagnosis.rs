@@ -1,0 +1,126 @@
+//! The first node that was seen to be wrong, with its timeline, and the errors that clients saw.
+
+use crate::amounts::{count, several};
+use crate::analysis::measure::Results;
+use crate::records::diagnosis::{ClientError, EntryKind, Suspect, TimelineEntry};
+use crate::report::document::{Block, Facts, Rows, Section, Text, bad, code, link, strong};
+use itertools::Itertools;
+use text::shown::short;
+
+/// A terminal shows this many log errors and client errors, and this much of each.
+const TERMINAL_LOG_ERRORS: usize = 4;
+const TERMINAL_FAULT_STEPS: usize = 12;
+const TERMINAL_CLIENT_ERRORS: usize = 12;
+const TERMINAL_CHARS: usize = 140;
+
+pub(super) fn suspect(results: &Results) -> Option<Section> {
+    let (check, suspect) = Suspect::find(&results.checks)?;
+    let Suspect {
+        node, description, ..
+    } = &suspect;
+    let last_good = match suspect.last_good_ms {
+        0.0 => "at the start".to_owned(),
+        time => format!("at {}", seconds(time)),
+    };
+    let faults = results
+        .faults
+        .iter()
+        .filter(|fault| suspect.faults.contains(&fault.id));
+    let faults = faults.map(|fault| {
+        let name = link(
+            format!("fault {}", fault.id),
+            format!("#fault-{}", fault.id),
+        );
+        name + format!(" ({} on {})", fault.title(), fault.targets.join(", "))
+    });
+    let faults = faults.reduce(|all, fault| all + ", " + fault);
+    let facts = Facts::default()
+        .with("node", strong(node) + format!(" {description}"))
+        .with("last right", last_good)
+        .with(
+            "first wrong",
+            format!(
+                "at {}, seen by the check {check}",
+                seconds(suspect.first_bad_ms)
+            ),
+        )
+        .with("faults between", faults.unwrap_or("none".into()));
+    let method = "The cause lies between the node's last good and first bad state. Log lines are timed by when the log grew, \
+                  to about 0.1 s. Of a long log, the first occurrence of each error and the lines around the faults are shown.";
+    let section = Section::new("first-wrong-node", "First node seen to be wrong")
+        .say(facts)
+        .in_terminal([timeline(summary(&suspect), TERMINAL_CHARS).into()])
+        .explain(method)
+        .more(timeline(suspect.timeline.iter().collect(), usize::MAX));
+    Some(section)
+}
+
+/// Returns the entries that a terminal has room for: the last fault steps, and the errors nearest to the first bad state.
+fn summary(suspect: &Suspect) -> Vec<&TimelineEntry> {
+    let entries = || suspect.timeline.iter().enumerate();
+    let of_kind = |kind| entries().filter(move |(_, entry)| entry.kind == kind);
+    let distance = |entry: &TimelineEntry| (entry.time_ms - suspect.first_bad_ms).abs() as u64;
+    let errors = of_kind(EntryKind::Error).sorted_by_key(|(_, entry)| distance(entry));
+    let shown = of_kind(EntryKind::State)
+        .chain(of_kind(EntryKind::Fault).rev().take(TERMINAL_FAULT_STEPS))
+        .chain(errors.take(TERMINAL_LOG_ERRORS));
+    shown
+        .sorted_by_key(|(index, _)| *index)
+        .map(|(_, entry)| entry)
+        .collect()
+}
+
+fn timeline(entries: Vec<&TimelineEntry>, max_chars: usize) -> Rows<&TimelineEntry> {
+    Rows::of(entries)
+        .number("time", |entry| seconds(entry.time_ms))
+        .text("source", |entry| &entry.source)
+        .text("event", |entry| {
+            let text = short(&entry.text, max_chars);
+            match entry.kind {
+                EntryKind::Fault | EntryKind::State => strong(text),
+                EntryKind::Error => bad(text),
+                EntryKind::Log => code(text),
+            }
+        })
+        .stacked()
+}
+
+pub(super) fn client_errors(results: &Results) -> Option<Section> {
+    let errors = ClientError::find(&results.checks).filter(|errors| !errors.is_empty())?;
+    let table = |errors: Vec<&ClientError>, max_chars| -> Block {
+        Rows::of(errors)
+            .number("operations", |error| count(error.operations))
+            .number("probes", |error| count(error.probes))
+            .text("nodes", |error| error.nodes.iter().join(" "))
+            .number("first", |error| seconds(error.first_ms))
+            .wide(true)
+            .number("last", |error| seconds(error.last_ms))
+            .wide(false)
+            .text("error", |error| code(short(&error.error, max_chars)))
+            .stacked()
+            .into()
+    };
+    // Rare errors are the interesting ones, so a terminal omits those in the middle.
+    let omitted = errors.len().saturating_sub(TERMINAL_CLIENT_ERRORS);
+    let (frequent, rare) = errors.split_at(errors.len().min(TERMINAL_CLIENT_ERRORS / 2));
+    let brief = table(
+        frequent.iter().chain(&rare[omitted..]).collect(),
+        TERMINAL_CHARS,
+    );
+    let note = (omitted > 0).then(|| {
+        Text::from(format!(
+            "report.html has {}",
+            several(omitted, "further error")
+        ))
+        .into()
+    });
+    let section = Section::new("client-errors", "Errors that clients saw")
+        .explain("Errors are expected while faults are in force. Those that differ only in numbers are counted together.")
+        .in_terminal([brief].into_iter().chain(note))
+        .more(table(errors.iter().collect(), usize::MAX));
+    Some(section)
+}
+
+fn seconds(milliseconds: f64) -> String {
+    format!("{:.2} s", milliseconds / 1e3)
+}

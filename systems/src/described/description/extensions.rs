@@ -1,0 +1,190 @@
+//! Top-level sections of a description that are not fields of [`Description`].
+//!
+//! `Description` is a released struct with public fields, so a new field would break its literals. Newer sections are
+//! therefore read from the same text into [`Extensions`], and hidden from the deserializer of `Description`.
+
+use super::Description;
+use crate::{Error, Result};
+use serde::Deserialize;
+use serde::de::value::StringDeserializer;
+use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
+use std::fmt;
+use std::sync::OnceLock;
+use text::yaml::Document;
+
+/// Keys of the fields of [`Extensions`].
+const SECTIONS: [&str; 1] = ["logs"];
+
+/// The sections of a description that were added after [`Description`] was released.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct Extensions {
+    pub logs: LogRules,
+}
+
+/// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LogRules {
+    /// A line that contains one of these makes the run invalid.
+    pub forbid: Vec<String>,
+    /// A line that contains one of these is harmless, whatever else it contains.
+    pub allow: Vec<String>,
+}
+
+impl Extensions {
+    /// Reads them from the text of a description that came from `origin`.
+    pub fn parse(text: &str, origin: &str) -> Result<Self> {
+        let refuse = |error: text::yaml::Error| Error::Setting(error.to_string());
+        let document = Document::new(text, origin).map_err(refuse)?;
+        let extensions: Self = document.read().map_err(refuse)?;
+        let LogRules { forbid, allow } = &extensions.logs;
+        for (path, patterns) in [("logs.forbid", forbid), ("logs.allow", allow)] {
+            let is_unusable =
+                |pattern: &String| pattern.trim().is_empty() || pattern.contains('\n');
+            if patterns.iter().any(is_unusable) {
+                let problem =
+                    format!("{path}: a pattern must be a non-empty part of a single line");
+                return Err(refuse(document.refuse(&[path], problem)));
+            }
+        }
+        Ok(extensions)
+    }
+}
+
+/// A description that is deserialized without its [`Extensions`].
+pub(super) struct Core(pub Description);
+
+impl<'de> Deserialize<'de> for Core {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+        Description::deserialize(Filter(deserializer, &[])).map(Self)
+    }
+}
+
+/// Wraps a deserializer, its visitor or its map so that [`SECTIONS`] are skipped. It holds all keys that are allowed.
+struct Filter<T>(T, &'static [&'static str]);
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Filter<D> {
+    type Error = D::Error;
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> std::result::Result<V::Value, D::Error> {
+        static KEYS: OnceLock<Vec<&str>> = OnceLock::new();
+        let keys = KEYS.get_or_init(|| [fields, &SECTIONS].concat());
+        self.0.deserialize_struct(name, keys, Filter(visitor, keys))
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(
+        self,
+        visitor: V,
+    ) -> std::result::Result<V::Value, D::Error> {
+        self.0.deserialize_any(visitor)
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+    }
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for Filter<V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.expecting(f)
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, map: M) -> std::result::Result<V::Value, M::Error> {
+        self.0.visit_map(Filter(map, self.1))
+    }
+}
+
+impl<'de, M: MapAccess<'de>> MapAccess<'de> for Filter<M> {
+    type Error = M::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> std::result::Result<Option<K::Value>, M::Error> {
+        while let Some(key) = self.0.next_key_seed(KnownKey(self.1))? {
+            if !SECTIONS.contains(&key.as_str()) {
+                return seed.deserialize(StringDeserializer::new(key)).map(Some);
+            }
+            self.0.next_value::<IgnoredAny>()?;
+        }
+        Ok(None)
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(
+        &mut self,
+        seed: V,
+    ) -> std::result::Result<V::Value, M::Error> {
+        self.0.next_value_seed(seed)
+    }
+}
+
+/// Reads one of these keys. Any other is refused while it is being read, so that the error has its line.
+struct KnownKey(&'static [&'static str]);
+
+impl<'de> DeserializeSeed<'de> for KnownKey {
+    type Value = String;
+
+    fn deserialize<D: Deserializer<'de>>(self, key: D) -> std::result::Result<String, D::Error> {
+        key.deserialize_identifier(self)
+    }
+}
+
+impl Visitor<'_> for KnownKey {
+    type Value = String;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("field identifier")
+    }
+
+    fn visit_str<E: de::Error>(self, key: &str) -> std::result::Result<String, E> {
+        if self.0.contains(&key) {
+            Ok(key.to_owned())
+        } else {
+            Err(E::unknown_field(key, self.0))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STORE: &str =
+        "system: a\nport: 1\nserver: {start: [a]}\noperations: {read: {get: /, value: json}}\n";
+
+    #[test]
+    fn log_rules_are_read_beside_the_description() {
+        let text = format!("logs: {{forbid: [malformed], allow: ['panic: test']}}\n{STORE}");
+        assert_eq!(Description::parse(&text, "a.yaml").unwrap().port, 1);
+        let logs = Extensions::parse(&text, "a.yaml").unwrap().logs;
+        assert_eq!(logs.forbid, ["malformed"]);
+        assert_eq!(logs.allow, ["panic: test"]);
+    }
+
+    #[test]
+    fn mistakes_in_log_rules_are_refused_with_their_line() {
+        for (section, named) in [
+            ("log: {}", "logs"),
+            ("logs: {forbids: [a]}", "forbid"),
+            ("logs: {allow: ['']}", "non-empty"),
+        ] {
+            let error = Description::parse(&format!("{STORE}{section}"), "a.yaml").unwrap_err();
+            let error = error.to_string();
+            assert!(
+                error.starts_with("a.yaml:5:") && error.contains(named),
+                "{error}"
+            );
+        }
+    }
+}
