@@ -218,7 +218,11 @@ impl<'a> Run<'a> {
             earliest = Instant::now() + Duration::from_millis(pause_ms.unwrap_or_default());
         }
         // The last fault's recovery belongs to the run as well.
-        self.wait(earliest, None).await?;
+        let is_unhealed = !self.unhealed.lock().is_empty();
+        if self.wait(earliest, None).await? == Go::On && is_unhealed {
+            // A server that needs several starts must be back before its fault is healed for the last time.
+            self.postpone().await?;
+        }
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 
 use super::disk_stops::{self, DiskStops};
 use super::prepare::Prepared;
-use super::recovery::events::{self, EventKind};
+use super::recovery::events::{self, Event, EventKind};
 use super::server_logs::ServerLogs;
 use super::suspect::{Evidence, Fault};
 use super::{client_errors, recovery, replicas};
@@ -14,7 +14,7 @@ use crate::exit::Result;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
 use checker::fault_windows::FaultWindow;
-use checker::history::faults::{FaultRecord, HOST_LOST};
+use checker::history::faults::{FaultRecord, HOST_LOST, Step};
 use checker::log_patterns::LogPatterns;
 use checker::{History, Validity, Verdict};
 use results::diagnosis::ClientError;
@@ -92,94 +92,57 @@ pub fn judge(
     probes: &[Probe],
 ) -> BTreeMap<String, Verdict> {
     let windows = FaultWindow::of(faults);
-    let end = probes
-        .last()
-        .map(|probe| probe.done)
-        .max(history.events.last().map(|event| event.time));
+    let last_probe = probes.last().map(|probe| probe.done);
+    let end = last_probe.max(history.events.last().map(|event| event.time));
     let logs = ServerLogs::new(folder, end.unwrap_or(0));
     let stops = run
         .nodes
         .iter()
         .map(|node| (node.as_str(), DiskStops::new(node, &windows, &logs)));
     let stops = BTreeMap::from_iter(stops);
+    let (events, unreadable) = match events::read(folder) {
+        Ok(events) => (events, None),
+        Err(error) => (Vec::new(), Some(Verdict::unknown(error.to_string()))),
+    };
+    let (injected, exits) = (Fault::all(faults), exits(faults));
     let expected = |name: &str| run.expected_checks.iter().any(|check| check == name);
-    let events = events::read(folder).unwrap_or_else(|error| {
-        verdicts.insert(
-            recovery::CHECK.to_owned(),
-            Verdict::unknown(error.to_string()),
-        );
-        Vec::new()
-    });
-    let injected = Fault::all(faults);
-    if expected(recovery::CHECK) && !verdicts.contains_key(recovery::CHECK) {
-        let verdict = recovery::verdict::recovery(&events, &injected, &logs);
-        verdicts.insert(recovery::CHECK.to_owned(), verdict);
-    }
-    let status = recovery::verdict::status(&events, &injected);
-    verdicts.extend(status.map(|verdict| (recovery::STATUS_CHECK.to_owned(), verdict)));
     let helpers = Vec::from_iter(run.failed_helpers.values().cloned());
-    for (name, doubts) in [(CLIENTS, &run.misunderstood), (HELPERS, &helpers)] {
-        if !doubts.is_empty() {
-            verdicts.insert(name.to_owned(), Verdict::unknown(doubts.join("; ")));
-        }
-    }
+    let doubt =
+        |doubts: &[String]| (!doubts.is_empty()).then(|| Verdict::unknown(doubts.join("; ")));
+    let recovery =
+        || unreadable.unwrap_or_else(|| recovery::verdict::recovery(&events, &injected, &logs));
+    let has_crashes = expected(CRASHES) || !exits.is_empty();
+    let availability = || {
+        let windows = end_at_healing(&windows, faults, &events);
+        check_availability(run, &attempts(history, probes), &windows)
+    };
+    let checks = [
+        (recovery::CHECK, expected(recovery::CHECK).then(recovery)),
+        (
+            recovery::STATUS_CHECK,
+            recovery::verdict::status(&events, &injected),
+        ),
+        (replicas::CHECK, replicas::judge(folder, history, &events)),
+        (CLIENTS, doubt(&run.misunderstood)),
+        (HELPERS, doubt(&helpers)),
+        (
+            CRASHES,
+            has_crashes.then(|| check_crashes(run, exits, &windows, &stops, &events)),
+        ),
+        (
+            LOG_PATTERNS,
+            expected(LOG_PATTERNS).then(|| search_logs(folder, run, &logs, &stops)),
+        ),
+        (AVAILABILITY, expected(AVAILABILITY).then(availability)),
+    ];
     verdicts.extend(
-        replicas::judge(folder, history, &events)
-            .map(|verdict| (replicas::CHECK.to_owned(), verdict)),
-    );
-    let exits = exits(faults);
-    if expected(CRASHES) || !exits.is_empty() {
-        let is_deliberate = |exit: &Exit| {
-            stops
-                .get(exit.node.as_str())
-                .is_some_and(|stops| stops.allows(exit.time))
-        };
-        let (fatal, mut others): (Vec<_>, Vec<_>) = exits
+        checks
             .into_iter()
-            .partition(|exit| begins_crash_loop(exit, &events));
-        others.retain(|exit| exit.with_host || !is_deliberate(exit));
-        // A fault excuses exits until its server is back, but not those of a server that never comes back.
-        let verdict = if fatal.is_empty() {
-            crashes::judge(&others, &windows, run.nodes.len())
-        } else {
-            crashes::judge(&fatal, &[], run.nodes.len())
-        };
-        verdicts.insert(CRASHES.to_owned(), verdict);
-    }
-    if expected(LOG_PATTERNS) {
-        let mut verdict = search_logs(folder, run, &logs, &stops);
-        if verdict.valid == Validity::Valid && !run.missing_logs.is_empty() {
-            verdict = Verdict::unknown(format!(
-                "not brought from their machines: {}",
-                run.missing_logs.join("; ")
-            ));
-        }
-        verdicts.insert(LOG_PATTERNS.to_owned(), verdict);
-    }
-    if expected(AVAILABILITY) {
-        let attempts = attempts(history, probes);
-        let usual = Availability::default();
-        let answers = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
-        let late = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
-        let judge = Availability {
-            recovery: usual.recovery.max(answers),
-            outage: usual.outage.max(late * 4),
-            silence: usual.silence.max(late * 2),
-        };
-        let mut verdict = judge.judge(&attempts, &windows);
-        if verdict.valid == Validity::Invalid
-            && let Some(helper) = helpers.first()
-        {
-            // A store of which a part never ran can't be blamed for not serving.
-            verdict = Verdict::unknown(format!("{}; but {helper}", verdict.reason));
-        }
-        verdicts.insert(AVAILABILITY.to_owned(), verdict);
-    }
+            .filter_map(|(name, verdict)| Some((name.to_owned(), verdict?))),
+    );
     if let Some(stats) = verdicts.get_mut("stats") {
-        let errors = client_errors::count(run, history, probes);
-        stats
-            .details
-            .insert(ClientError::DETAIL.into(), serde_json::json!(errors));
+        let errors = serde_json::json!(client_errors::count(run, history, probes));
+        stats.details.insert(ClientError::DETAIL.into(), errors);
     }
     let evidence = Evidence {
         folder,
@@ -192,7 +155,66 @@ pub fn judge(
     verdicts
 }
 
-fn begins_crash_loop(exit: &Exit, events: &[events::Event]) -> bool {
+fn check_crashes(
+    run: &Run,
+    exits: Vec<Exit>,
+    windows: &[FaultWindow],
+    stops: &BTreeMap<&str, DiskStops>,
+    events: &[Event],
+) -> Verdict {
+    let (fatal, mut others): (Vec<_>, Vec<_>) = exits
+        .into_iter()
+        .partition(|exit| begins_crash_loop(exit, events));
+    // A fault excuses exits until its server is back, but not those of a server that never comes back.
+    if !fatal.is_empty() {
+        return crashes::judge(&fatal, &[], run.nodes.len());
+    }
+    let is_deliberate = |exit: &Exit| {
+        let stops = stops.get(exit.node.as_str());
+        stops.is_some_and(|stops| stops.allows(exit.time))
+    };
+    others.retain(|exit| exit.with_host || !is_deliberate(exit));
+    crashes::judge(&others, windows, run.nodes.len())
+}
+
+fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) -> Verdict {
+    let usual = Availability::default();
+    let answers = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
+    let late = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
+    let judge = Availability {
+        recovery: usual.recovery.max(answers),
+        outage: usual.outage.max(late * 4),
+        silence: usual.silence.max(late * 2),
+    };
+    let verdict = judge.judge(attempts, windows);
+    match run.failed_helpers.values().next() {
+        // A store of which a part never ran can't be blamed for not serving.
+        Some(helper) if verdict.valid == Validity::Invalid => {
+            Verdict::unknown(format!("{}; but {helper}", verdict.reason))
+        }
+        _ => verdict,
+    }
+}
+
+/// Ends the faults that were never healed only because a server does not recover, so that they excuse no later outage.
+fn end_at_healing(
+    windows: &[FaultWindow],
+    records: &[FaultRecord],
+    events: &[Event],
+) -> Vec<FaultWindow> {
+    let has_failed = events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Failed(_)));
+    let heals = records.iter().filter(|record| record.step == Step::Heal);
+    let last_heal = heals.map(|record| record.time).max().filter(|_| has_failed);
+    let end = |window: &FaultWindow| FaultWindow {
+        to: window.to.or(last_heal),
+        ..window.clone()
+    };
+    windows.iter().map(end).collect()
+}
+
+fn begins_crash_loop(exit: &Exit, events: &[Event]) -> bool {
     events.iter().any(|event| match &event.kind {
         EventKind::Failed(failure) => {
             failure.symptom == "crash-loop"
@@ -286,13 +308,18 @@ fn search_logs(
             return Verdict::unknown(format!("the log of {node} could not be read: {error}"));
         }
     }
-    search.verdict()
+    let verdict = search.verdict();
+    if verdict.valid == Validity::Valid && !run.missing_logs.is_empty() {
+        let missing = run.missing_logs.join("; ");
+        return Verdict::unknown(format!("not brought from their machines: {missing}"));
+    }
+    verdict
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checker::history::faults::{Step, UNEXPECTED_EXIT};
+    use checker::history::faults::UNEXPECTED_EXIT;
     use results::observe::Connection;
 
     fn run(checks: &[&str]) -> Run {

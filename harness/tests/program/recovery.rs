@@ -94,7 +94,7 @@ fn a_server_that_exits_at_every_start_is_invalid_reported_once_and_ends_the_run(
 
 #[test]
 fn a_server_that_needs_a_few_starts_has_recovered() {
-    if let Some(run) = run("starts-third-time", &[KILL], VALID) {
+    if let Some(run) = run("starts-late", &[KILL], VALID) {
         assert_eq!(run.results["checks"]["recovery"]["valid"], "valid");
     }
 }

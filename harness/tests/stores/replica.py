@@ -20,7 +20,7 @@ if node != "n2" or (start == 1 and not flaw.endswith("-at-disk-error")):
 print(f"INFO start {start}", flush=True)
 if flaw == "exits":
     raise ValueError("the manifest is empty")
-if flaw == "starts-third-time" and start < 4:
+if flaw == "starts-late" and start < 5:
     sys.exit("the lock is still held")
 
 log, lists, lock = [], {}, threading.Lock()

@@ -6,7 +6,7 @@ settings:
     default: none
     help: what is wrong with n2
     one-of:
-      [none, exits, starts-third-time, stuck, slow, snapshot-loop, skips, forgets-term, claims-to-lead, stops-at-disk-error,
+      [none, exits, starts-late, stuck, slow, snapshot-loop, skips, forgets-term, claims-to-lead, stops-at-disk-error,
        halts-at-disk-error]
 server:
   start: [python3, -S, replica.py, "{node}", "{addr}", "{first.addr}", "{data}", "{set.flaw}"]

@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 const CONFIRMED_AFTER: u64 = SECOND / 2;
 /// Minimum duration of a contradiction that nothing else confirms.
 const PERSISTS_AFTER: u64 = 3 * SECOND;
+/// This many new terms without new entries show that a store reports its current term, not that of its last entry.
+const MIN_TERMS_WITHOUT_ENTRIES: u32 = 3;
 /// A report that is older says nothing about the present.
 const FRESH: u64 = SECOND;
 
@@ -23,6 +25,8 @@ pub struct Invariants {
     servers: BTreeMap<String, Server>,
     /// The confirmed leader of each term, and since when it led.
     leaders: BTreeMap<u64, (String, u64)>,
+    /// How often a server has reported a new term without having applied another entry.
+    terms_without_entries: u32,
     /// Whether any server has reported enough for a rule to apply.
     pub is_applicable: bool,
 }
@@ -67,12 +71,14 @@ impl Invariants {
             load_timeout,
             servers: BTreeMap::new(),
             leaders: BTreeMap::new(),
+            terms_without_entries: 0,
             is_applicable: false,
         }
     }
 
-    /// Forgets a server whose data were deleted or damaged.
+    /// Forgets a server whose data were deleted or damaged. It has lost its votes, so terms may be used again.
     pub fn forget(&mut self, node: &str) {
+        self.leaders.clear();
         self.servers.remove(node);
     }
 
@@ -91,8 +97,13 @@ impl Invariants {
             .tenure
             .as_ref()
             .and_then(|tenure| tenure.last.applied);
+        let term_before = server.tenure.as_ref().map_or(0, |tenure| tenure.last.term);
+        if before.is_some() && before == sample.applied && (1..sample.term).contains(&term_before) {
+            self.terms_without_entries += 1;
+        }
         server.extend_tenure(sample);
-        let regression = server.check_term(sample, before);
+        let is_current = self.terms_without_entries >= MIN_TERMS_WITHOUT_ENTRIES;
+        let regression = server.check_term(sample, before, is_current);
         let gap = server.check_gap(sample, before, self.load_timeout);
         regression.or(gap).or_else(|| self.check_leader(sample))
     }
@@ -151,21 +162,30 @@ impl Server {
         self.tenure = Some(tenure);
     }
 
-    fn check_term(&mut self, sample: &Sample, applied_before: Option<u64>) -> Option<Finding> {
+    /// `is_current`: the store is known to report its current term, which no replay can lower.
+    fn check_term(
+        &mut self,
+        sample: &Sample,
+        applied_before: Option<u64>,
+        is_current: bool,
+    ) -> Option<Finding> {
         let highest = self.highest.as_ref()?;
         let has_replayed = sample.applied >= highest.applied;
         let is_replaying =
             !has_replayed && (sample.applied != applied_before || sample.applied < sample.commit);
         // A term of 0 is also what a status without a term looks like, such as that of a server that is starting.
-        if sample.term >= highest.term || is_replaying || (sample.term == 0 && !has_replayed) {
+        let is_starting =
+            sample.term == 0 && !self.tenure.as_ref().is_some_and(Tenure::is_confirmed);
+        if sample.term >= highest.term || is_starting || (is_replaying && !is_current) {
             self.regressed = None;
             return None;
         }
         let first = self.regressed.get_or_insert_with(|| sample.clone());
-        let needed = if has_replayed && sample.term > 0 {
-            CONFIRMED_AFTER
-        } else {
-            2 * PERSISTS_AFTER
+        let needed = match (is_current, has_replayed) {
+            // A second report suffices.
+            (true, _) => 1,
+            (false, true) => CONFIRMED_AFTER,
+            (false, false) => 2 * PERSISTS_AFTER,
         };
         (sample.time >= first.time + needed).then(|| Finding {
             node: sample.node.clone(),
@@ -309,6 +329,24 @@ mod tests {
         assert_eq!(restarting(|_| status("follower", 1, 5)), forgotten);
         let replayed = |tick| status("follower", if tick < 104 { 2 } else { 7 }, 10 * tick);
         assert_eq!(restarting(replayed), None);
+    }
+
+    #[test]
+    fn a_brief_regression_counts_in_a_store_that_reports_its_current_term() {
+        let restarting = |elections: bool| {
+            first_finding(move |_, tick| match tick {
+                0..4 if elections => status("follower", 3 + tick, 0),
+                0..50 => status("follower", 7, tick),
+                50..60 => Value::Null,
+                60..62 => status("follower", 1, tick - 60),
+                _ => status("follower", 7, tick),
+            })
+        };
+        assert_eq!(
+            restarting(true).unwrap(),
+            "n1 went back from term 7 to term 1"
+        );
+        assert_eq!(restarting(false), None);
     }
 
     #[test]

@@ -32,12 +32,16 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         results.valid != Validity::Valid,
         results.valid == Validity::Unknown,
     );
+    let mut verdicts = results.checks.values();
+    let has_drawing =
+        verdicts.any(|verdict| verdict.details.contains_key(checker::explain::DETAIL));
     let checks = || proofs::checks(results);
     let gates = || proofs::gates(results);
     let sections = [
         // Who reads of a violation, or of doubt, wants to see why before anything else.
+        diagnosis::suspect(results).filter(|_| !has_drawing),
         bad.then(checks),
-        diagnosis::suspect(results),
+        diagnosis::suspect(results).filter(|_| has_drawing),
         doubt.then(gates),
         Some(recovery::section(results, plots)),
         Some(state::section(results, plots)),
