@@ -326,9 +326,16 @@ impl Evidence<'_> {
         });
         lines.sort_by_key(|line| line.time);
         let mut seen = HashSet::new();
+        // Warnings stand in for errors in a log that has none.
+        let worst = lines
+            .iter()
+            .map(|line| last_words::severity(&line.text))
+            .max();
+        let threshold = worst
+            .unwrap_or(Severity::Error)
+            .clamp(Severity::Warning, Severity::Error);
         let is_new_error = |line: &LogLine| {
-            last_words::severity(&line.text) >= Severity::Error
-                && seen.insert(mask_numbers(&line.text))
+            last_words::severity(&line.text) >= threshold && seen.insert(mask_numbers(&line.text))
         };
         let errors = BTreeSet::from_iter(lines.iter().positions(is_new_error));
         let around = |index: usize| {

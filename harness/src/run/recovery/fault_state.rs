@@ -13,6 +13,8 @@ pub struct FaultState {
     pub free_since: u64,
     /// How long the last fault lasted. Retries back off for about as long, in TCP and in most RPC libraries.
     pub last_duration: u64,
+    /// Whether a fault has given up waiting for its server since the last one began.
+    pub healing_failed: bool,
     /// Nodes whose data were corrupted, which no store has to survive.
     pub corrupted: BTreeSet<String>,
     /// Nodes whose disks have returned errors or hung, at which a store may stop.
@@ -64,6 +66,7 @@ impl FaultState {
             heal_began: None,
         };
         self.begun += 1;
+        self.healing_failed = false;
         self.in_force.insert(record.fault, fault);
     }
 
@@ -75,6 +78,7 @@ impl FaultState {
         };
         let error = record.error.as_deref().unwrap_or_default();
         let is_undone = fault.heal_began.is_none() && !error.contains(nemesis::runner::NOT_UNDONE);
+        self.healing_failed |= fault.heal_began.is_some();
         match fault.kind {
             Some(Kind::Kill | Kind::PowerLoss) => {
                 self.end(record.fault, fault.heal_began.unwrap_or(record.time));

@@ -60,6 +60,8 @@ struct Server {
     last_good: u64,
     /// When it first made no progress without a fault, since it last made some.
     first_bad: Option<u64>,
+    /// Its highest position since it last recovered.
+    highest_position: Vec<u64>,
     /// For how long it has made none, without the time under faults.
     stuck_for: u64,
     /// Whether this process has lived through a disk fault, at which it may have stopped working without exiting.
@@ -76,6 +78,7 @@ impl Server {
             progress: Progress::new(0),
             last_good: 0,
             first_bad: None,
+            highest_position: Vec::new(),
             stuck_for: 0,
             may_have_halted: false,
             has_advanced: false,
@@ -244,12 +247,19 @@ impl<'a> Monitor<'a> {
             } else if has_advanced && progress.symptom() != Symptom::SnapshotLoop
                 || progress.latest.is_working
             {
-                (server.first_bad, server.stuck_for) = (None, 0);
+                server.stuck_for = 0;
+                // Replaying up to where it was stuck before a restart does not make a server right again.
+                if progress.position > server.highest_position {
+                    server.first_bad = None;
+                }
             } else {
                 server
                     .first_bad
                     .get_or_insert(progress.stuck_since().max(server.last_good));
                 server.stuck_for += elapsed;
+            }
+            if progress.is_recovered || progress.position > server.highest_position {
+                server.highest_position.clone_from(&progress.position);
             }
             if progress.is_recovered && !was_recovered {
                 let node = server.node.to_string();
@@ -275,6 +285,7 @@ impl<'a> Monitor<'a> {
 
     fn postponement(&self, now: u64) -> Option<String> {
         let free_for = now.saturating_sub(self.free_since());
+        let healing_failed = self.control.faults.lock().healing_failed;
         if free_for < 2 * self.stall_timeout() + TIME_WAIT {
             for server in self.servers.iter().filter(|server| !self.is_exempt(server)) {
                 if self
@@ -285,7 +296,9 @@ impl<'a> Monitor<'a> {
                 {
                     return Some(format!("{} exits at every start", server.node));
                 }
-                if server.stuck_for >= POSTPONE_AFTER && free_for < 2 * self.stall_timeout() {
+                let seems_stuck = server.stuck_for >= POSTPONE_AFTER
+                    || healing_failed && !server.progress.is_recovered;
+                if seems_stuck && free_for < 2 * self.stall_timeout() {
                     return Some(format!("{} makes no progress", server.node));
                 }
             }

@@ -36,7 +36,15 @@ pub struct Control {
 
 impl Control {
     pub fn note_fault(&self, record: &FaultRecord) {
-        self.faults.lock().note(record);
+        let mut faults = self.faults.lock();
+        let had_failed = faults.healing_failed;
+        faults.note(record);
+        let has_just_failed = faults.healing_failed && !had_failed;
+        drop(faults);
+        // The next fault may be due before the monitor has measured the servers again.
+        if has_just_failed {
+            *self.postponement.lock() = Some("a server has not returned".into());
+        }
     }
 
     /// Returns why the next fault should wait, if it should.
