@@ -121,6 +121,11 @@ _ => true,
         }
     }
 
+    /// Returns a write on a key that no probe and no marker uses.
+    pub(crate) fn spare_write(&self) -> Op {
+        self.op(SLOTS as usize - 2, 0)
+    }
+
     /// The probe of this count on one connection.
     pub fn op(&self, slot: usize, count: u64) -> Op {
         let generation = match self.first_key {

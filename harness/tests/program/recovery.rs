@@ -130,6 +130,17 @@ fn a_follower_without_an_applied_index_is_found_stuck_by_its_own_copy() {
 }
 
 #[test]
+fn a_cluster_whose_servers_are_all_ready_but_take_no_write_has_not_recovered() {
+    if let Some(run) = run("refuses-writes", &[&KILL.replace("n2", "all")], INVALID) {
+        run.assert_first_line_has(&[
+            "recovery: n1",
+            "no server has taken a write",
+            "after fault 1",
+        ]);
+    }
+}
+
+#[test]
 fn a_follower_that_only_receives_snapshots_is_invalid() {
     if let Some(run) = run("snapshot-loop", &[KILL], INVALID) {
         run.assert_first_line_has(&["recovery: n2 has installed", "never follows the log"]);

@@ -1,6 +1,7 @@
 """A replicated store of lists with switchable flaws. n1 leads; the others poll its log and forward requests to it.
 
-usage: replica.py NODE ADDRESS LEADER-ADDRESS DATA FLAW. A flaw affects n2, from its second start on unless noted.
+usage: replica.py NODE ADDRESS LEADER-ADDRESS DATA FLAW. A flaw affects n2 from its second start on, except
+that `refuses-writes` affects n1, and those at a disk error need no restart.
 """
 
 import http.client
@@ -15,7 +16,7 @@ node, address, leader, data, flaw = sys.argv[1:]
 with open(os.path.join(data, "..", "starts"), "a+") as starts:
     starts.write("x")
     start = starts.tell()
-if node != "n2" or (start == 1 and not flaw.endswith("-at-disk-error")):
+if node != ("n1" if flaw == "refuses-writes" else "n2") or (start == 1 and not flaw.endswith("-at-disk-error")):
     flaw = "none"
 print(f"INFO start {start}", flush=True)
 if flaw == "exits":
@@ -82,6 +83,8 @@ def respond(method, path, body):
             return {"leads": leads, "leader": "n1", "term": term, "applied": len(log), "snapshots": snapshots}
         if kind == "log":
             return log[int(key) :]
+        if method == "POST" and flaw == "refuses-writes":
+            raise OSError("read-only")
         if method == "POST":
             return apply([key, json.loads(body)["value"]])
         return list(lists.get(key, []))

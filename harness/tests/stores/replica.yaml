@@ -4,10 +4,10 @@ port: 8080
 settings:
   flaw:
     default: none
-    help: what is wrong with n2
+    help: what is wrong with one server
     one-of:
       [none, exits, starts-late, stuck, slow, snapshot-loop, skips, forgets-term, claims-to-lead, stops-at-disk-error,
-       halts-at-disk-error]
+       halts-at-disk-error, refuses-writes]
 server:
   start: [python3, -S, replica.py, "{node}", "{addr}", "{first.addr}", "{data}", "{set.flaw}"]
   answers-within: 5s

@@ -9,7 +9,6 @@ use super::progress::{Cluster, Progress, Symptom};
 use super::task::{Control, Reporter};
 use crate::exit::Result;
 use crate::run::replicas::{Comparison, LiveComparison};
-use crate::watch::recent::Recent;
 use itertools::Itertools;
 use nemesis::Context;
 use std::sync::atomic::Ordering;
@@ -33,7 +32,6 @@ const TIME_WAIT: u64 = 60 * SECOND;
 pub struct Settings {
     /// Maximum time from a server's start to its first response, as the store declares it.
     pub answers_within: u64,
-    pub is_probed: bool,
     /// Whether the user wrote the schedule, whose times a routine comparison must not shift.
     pub is_scheduled: bool,
 }
@@ -42,7 +40,6 @@ pub struct Monitor<'a> {
     ctx: &'a Context,
     control: &'a Control,
     reporter: &'a Reporter,
-    recent: &'a Recent,
     observer: Observer,
     comparison: Option<LiveComparison>,
     servers: Vec<Server>,
@@ -91,7 +88,6 @@ impl<'a> Monitor<'a> {
         ctx: &'a Context,
         control: &'a Control,
         reporter: &'a Reporter,
-        recent: &'a Recent,
         observer: Observer,
         comparison: Option<LiveComparison>,
         settings: Settings,
@@ -106,7 +102,6 @@ impl<'a> Monitor<'a> {
             ctx,
             control,
             reporter,
-            recent,
             observer,
             comparison,
             settings,
@@ -218,7 +213,6 @@ impl<'a> Monitor<'a> {
         let now = self.ctx.clock.now();
         let elapsed = now.saturating_sub(std::mem::replace(&mut self.measured_at, now).max(since));
         let holds_all_data = self.observer.has_own_reads();
-        let takes_writes = !self.settings.is_probed || self.recent.written_at() > Some(since);
         for (server, mut measurement) in self.servers.iter_mut().zip(measurements) {
             let before = &server.progress;
             let has_advanced =
@@ -239,7 +233,7 @@ impl<'a> Monitor<'a> {
             let was_recovered = server.progress.is_recovered;
             server.progress.observe(now, measurement, &cluster);
             let progress = &server.progress;
-            if progress.is_recovered && (takes_writes || !server.may_have_halted) {
+            if progress.is_recovered {
                 (server.first_bad, server.stuck_for, server.may_have_halted) = (None, 0, false);
                 if progress.latest.responds && (has_advanced || !progress.is_behind()) {
                     server.last_good = now;

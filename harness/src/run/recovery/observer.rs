@@ -34,9 +34,11 @@ pub struct Observer {
     ctx: Context,
     recent: Recent,
     servers: Vec<Server>,
+    probes: Option<Requests>,
     /// For stores that report no applied index, if they can read their own copy.
     markers: Option<Requests>,
     last_marker: i64,
+    marker_written_at: Option<u64>,
     /// The server that markers are sent to.
     writer: usize,
     /// Whether servers have several logs, as with shards. Their status then describes just one of them.
@@ -93,7 +95,9 @@ impl Observer {
             servers,
             ctx,
             recent,
+            probes,
             last_marker: 0,
+            marker_written_at: None,
             writer: 0,
             head: Vec::new(),
             committed_at: None,
@@ -175,7 +179,33 @@ impl Observer {
         self.head.clone_from(&head);
         let committed_at = self.committed_at.max(self.recent.written_at());
         let commits = is_recent(&self.ctx, committed_at.filter(|at| *at >= since));
-        (measurements, Cluster { head, commits })
+        if written.is_some() {
+            self.marker_written_at = Some(self.ctx.clock.now());
+        }
+        let written_at = self.recent.written_at().max(self.marker_written_at);
+        let is_down = written_at.is_some_and(|at| at < since);
+        (
+            measurements,
+            Cluster {
+                head,
+                commits,
+                is_down,
+            },
+        )
+    }
+
+    /// Forms the cluster again if its description says how, and returns whether any server then takes a write.
+    pub async fn takes_a_write(&self, timeout: Duration) -> bool {
+        let (system, Some(probes)) = (&self.ctx.system, self.probes) else {
+            return false;
+        };
+        let _ = tokio::time::timeout(timeout, system.ready(REQUEST_TIMEOUT)).await;
+        let write = &probes.spare_write();
+        let writes = self.servers.iter().map(|server| async move {
+            let mut client = system.connect(server.node.id()).await.ok()?;
+            matches!(client.invoke(write, timeout).await, Outcome::Ok(_)).then_some(())
+        });
+        join_all(writes).await.iter().any(Option::is_some)
     }
 
     /// Writes the next marker, and returns it if it was acknowledged. After a failure, the next server is tried next time.

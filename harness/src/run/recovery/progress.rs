@@ -39,6 +39,8 @@ pub struct Cluster {
     pub head: Vec<u64>,
     /// Whether writes have been committed within the last seconds.
     pub commits: bool,
+    /// Whether it took writes before the last fault, and has taken none since.
+    pub is_down: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +49,8 @@ pub enum Symptom {
     NotReady,
     Stalled,
     SnapshotLoop,
+    /// No server takes writes, so there is nobody to catch up with.
+    NoService,
 }
 
 /// The recovery of one server process, from the end of a fault.
@@ -66,6 +70,7 @@ pub struct Progress {
     observed_at: Option<u64>,
     /// When the cluster was last seen not to commit.
     idle_at: u64,
+    is_cluster_down: bool,
     worked_at: u64,
     responded_at: u64,
     first_snapshot_at: u64,
@@ -90,6 +95,7 @@ impl Progress {
         {
             self.since = now;
         }
+        self.is_cluster_down = cluster.is_down;
         if !cluster.commits {
             self.idle_at = now;
         }
@@ -122,7 +128,8 @@ impl Progress {
         self.is_recovered = self.latest.responds
             && self.latest.not_ready.is_none()
             && !self.is_behind()
-            && follows_log;
+            && follows_log
+            && !cluster.is_down;
         if self.is_recovered {
             self.since = now;
         }
@@ -190,6 +197,8 @@ impl Progress {
             Symptom::SnapshotLoop
         } else if !self.latest.responds {
             Symptom::Unresponsive
+        } else if self.is_cluster_down {
+            Symptom::NoService
         } else if self.is_behind() || self.latest.not_ready.is_none() {
             Symptom::Stalled
         } else {
@@ -202,6 +211,7 @@ impl Progress {
         let others_commit = now >= self.idle_at + timeout;
         let is_proof = match self.symptom() {
             Symptom::SnapshotLoop => others_commit,
+            Symptom::NoService => true,
             Symptom::Stalled => others_commit && self.is_behind(),
             Symptom::NotReady => others_commit && !self.latest.serves,
             Symptom::Unresponsive => {
@@ -235,7 +245,14 @@ mod tests {
         let mut progress = Progress::new(0);
         (0..120).find_map(|second| {
             let head = vec![1_000 + 10 * second];
-            let (now, cluster) = (second * SECOND, Cluster { head, commits });
+            let (now, cluster) = (
+                second * SECOND,
+                Cluster {
+                    head,
+                    commits,
+                    is_down: false,
+                },
+            );
             progress.observe(now, measure(second), &cluster);
             let has_failed = progress.has_failed(now, TIMEOUT);
             let failure = has_failed.then(|| Err((second, progress.symptom())));
@@ -302,6 +319,7 @@ mod tests {
         let cluster = |commits| Cluster {
             head: vec![9],
             commits,
+            is_down: false,
         };
         let mut idle = Progress::new(0);
         (0..=60).for_each(|second| idle.observe(second * SECOND, at(1), &cluster(second == 60)));
@@ -313,11 +331,25 @@ mod tests {
     }
 
     #[test]
+    fn servers_that_are_all_stuck_at_the_same_index_have_not_recovered() {
+        let cluster = Cluster {
+            head: vec![0],
+            commits: false,
+            is_down: true,
+        };
+        let mut progress = Progress::new(0);
+        (0..=30).for_each(|second| progress.observe(second * SECOND, at(0), &cluster));
+        assert!(progress.has_failed(30 * SECOND, TIMEOUT));
+        assert_eq!(progress.symptom(), Symptom::NoService);
+    }
+
+    #[test]
     fn one_stuck_log_is_not_hidden_by_another_that_advances() {
         let mut progress = Progress::new(0);
         let cluster = Cluster {
             head: vec![1_000, 1_000],
             commits: true,
+            is_down: false,
         };
         for second in 0..=30 {
             let position = vec![second, 7];
@@ -334,6 +366,7 @@ mod tests {
             let cluster = Cluster {
                 head,
                 commits: true,
+                is_down: false,
             };
             progress.observe(second * SECOND, at(10 * second.min(5)), &cluster);
             assert_eq!(progress.is_recovered, second < 7, "{second}");

@@ -98,7 +98,6 @@ impl RecoveryMonitor {
         let probes = prepared.probes;
         let settings = Settings {
             answers_within: answers_within.as_nanos() as u64,
-            is_probed: probes.is_some(),
             is_scheduled: !spec.schedule.is_empty(),
         };
         let (journal, shared) = (FaultJournal::create(folder.path())?, control.clone());
@@ -107,7 +106,7 @@ impl RecoveryMonitor {
             let observer = Observer::new(ctx.clone(), recent.clone(), probes).await;
             let checks_status = !observer.has_several_logs;
             let mut invariants = Invariants::new(settings.answers_within);
-            let mut monitor = Monitor::new(&ctx, &shared, &reporter, &recent, observer, comparison, settings);
+            let mut monitor = Monitor::new(&ctx, &shared, &reporter, observer, comparison, settings);
             tokio::select! {
                 watched = monitor.run() => watched?,
                 failure = supervise(&shared, &ctx, &journal) => return Err(failure),

@@ -127,6 +127,7 @@ impl Monitor<'_> {
                     .check_ready(&server.node, LAST_REQUEST_TIMEOUT)
                     .await
                     .is_ok(),
+                Symptom::NoService => self.observer.takes_a_write(LAST_REQUEST_TIMEOUT).await,
                 Symptom::Stalled | Symptom::SnapshotLoop => false,
             };
             if last_request {
@@ -177,6 +178,7 @@ impl Monitor<'_> {
         match progress.symptom() {
             Symptom::Unresponsive => "it does not respond".into(),
             Symptom::NotReady => "it is not ready".into(),
+            Symptom::NoService => "no server takes writes".into(),
             Symptom::Stalled | Symptom::SnapshotLoop => format!(
                 "its {} is {}, the newest is {}",
                 self.observer.position_name(),
@@ -220,6 +222,10 @@ impl Monitor<'_> {
             Symptom::NotReady => (
                 "not-ready",
                 format!("has not become ready in {duration} while the others commit"),
+            ),
+            Symptom::NoService => (
+                "no-service",
+                format!("has made no progress and no server has taken a write for {duration}"),
             ),
             Symptom::Stalled => (
                 "stalled",
