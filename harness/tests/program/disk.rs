@@ -30,7 +30,12 @@ fn assert_verdict(settings: &str, faults: &[&str], verdict: i32, expected: &str)
         return;
     }
     let (_turn, place) = (turn(), Workplace::new());
-    place.write("spec.yaml", &spec(settings, faults));
+    let mut spec = spec(settings, faults);
+    if verdict == INVALID {
+        // A failed sync drops just one write, which must not be a probe's.
+        spec = spec.replace("probe_every: 200ms", "probe_every: 10s");
+    }
+    place.write("spec.yaml", &spec);
     let (code, stdout, stderr) =
         place.run(&["test", "spec.yaml", "--system", &store("journal.yaml")]);
     let output = Vec::from_iter((stdout + &stderr).split_whitespace()).join(" ");

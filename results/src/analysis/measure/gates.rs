@@ -38,12 +38,10 @@ pub fn overall_reason(
     faults: &[FaultSummary],
 ) -> String {
     for wanted in [Validity::Invalid, Validity::Unknown] {
-        // A server that does not recover explains the failures of most other checks.
-        let mut ordered = verdicts
-            .get_key_value("recovery")
-            .into_iter()
-            .chain(verdicts);
-        if let Some((name, verdict)) = ordered.find(|(_, v)| v.valid == wanted) {
+        // A server that does not recover explains the failures of most other checks, and any of them explains an outage.
+        let matching = verdicts.iter().filter(|(_, v)| v.valid == wanted);
+        let rank = |name: &str| (name != "recovery", name == "availability");
+        if let Some((name, verdict)) = matching.min_by_key(|(name, _)| rank(name)) {
             return format!("{name}: {}", verdict.reason);
         }
         if wanted == Validity::Unknown
