@@ -11,6 +11,7 @@
 //! | `serve` | what is done to files, and the kernel's `requests` for it |
 //! | `tree` | which file is meant |
 //! | `unsynced` | what would be lost of a file; the model of writeback and of failed syncs |
+//! | `points` | crash points: their names, their counts, and freezing the disk at one |
 //! | `process` | which process received an error, and whether it has exited |
 //! | `reserved` | space that `fallocate` has reserved |
 //! | `activity` | whether a store writes its data through the disk |
@@ -21,6 +22,7 @@
 
 mod activity;
 mod corrupt;
+mod points;
 mod process;
 mod reserved;
 mod serve;
@@ -29,10 +31,13 @@ mod unsynced;
 
 pub use activity::Activity;
 pub use corrupt::Flip;
+pub use points::gate::{Freeze, PointAction};
+pub use points::{ParsePointError, Point};
 pub use unsynced::Tear;
 
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Session, SessionACL};
 use serve::{Served, Server};
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -45,6 +50,9 @@ const THREADS: usize = 4;
 
 /// How long a file stays dirty at most with Linux's defaults: `vm.dirty_expire_centisecs` plus `vm.dirty_writeback_centisecs`.
 const WRITEBACK_DELAY: Duration = Duration::from_secs(30 + 5);
+
+/// Start of the name of the file that [`Disk::probe`] writes.
+const PROBE_PREFIX: &str = ".probe-";
 
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {what}: {source}", .folder.display())]
@@ -136,10 +144,33 @@ impl Disk {
         self.served.activity()
     }
 
+    /// Returns how often the disk has passed each crash point.
+    pub fn points(&self) -> BTreeMap<Point, u64> {
+        self.served.gate.with_trace(|trace| trace.points())
+    }
+
+    /// Makes the disk freeze at the first of these points that it reaches. Until [`Disk::act`] is called, a frozen disk
+    /// neither executes nor answers a request that changes it. The requests of a caller that is killed are dropped.
+    pub fn arm(&self, points: &[Point]) {
+        self.served.gate.arm(points);
+    }
+
+    /// Returns the point at which the disk is frozen, if it is.
+    pub fn frozen(&self) -> Option<Freeze> {
+        self.served.gate.frozen()
+    }
+
+    /// Disarms all points. If the disk is frozen, applies the action to the operation at the point.
+    pub fn act(&self, action: PointAction) {
+        self.served.act(action);
+    }
+
     /// Writes a file that has no name, and syncs it: how long that took, or what went wrong.
     pub fn probe(&self) -> io::Result<Duration> {
         let start = Instant::now();
-        let path = self.folder.join(format!(".probe-{}", std::process::id()));
+        let path = self
+            .folder
+            .join(format!("{PROBE_PREFIX}{}", std::process::id()));
         if matches!(self.served.trouble(), Trouble::Slow(_)) {
             // A process that waits for its own file system can't be killed: its threads that would answer end first.
             let script =
@@ -245,5 +276,6 @@ impl Drop for Disk {
     /// Nobody is left waiting for it.
     fn drop(&mut self) {
         self.set_trouble(Trouble::None);
+        self.act(PointAction::Resume);
     }
 }

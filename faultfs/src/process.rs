@@ -1,6 +1,6 @@
-//! Identifies the process behind a request, so that a retry can be told from a restart.
+//! Identifies the process behind a request, so that a retry can be told from a restart, and a live caller from a killed one.
 
-use std::fs;
+use std::{fs, io};
 
 /// A process. The start time distinguishes it from a later one with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,4 +34,24 @@ impl Process {
         let is_zombie = matches!(state, "Z" | "X") && matches!(threads, "0" | "1");
         (!is_zombie).then_some(Self { pid, start_ticks })
     }
+}
+
+/// Returns whether one of these signals is pending for a thread, which then handles it before it runs any more of its own
+/// code. Also returns true if the thread no longer exists.
+pub fn has_signal_pending(thread: u32, signals: &[i32]) -> bool {
+    let status = match fs::read(format!("/proc/{thread}/status")) {
+        Ok(status) => status,
+        // FUSE reports 0 for a thread outside of this pid namespace.
+        Err(error) => return thread != 0 && error.kind() == io::ErrorKind::NotFound,
+    };
+    let wanted = signals
+        .iter()
+        .fold(0, |set, signal| set | 1 << (signal - 1));
+    String::from_utf8_lossy(&status)
+        .lines()
+        .filter_map(|line| {
+            line.strip_prefix("SigPnd:")
+                .or(line.strip_prefix("ShdPnd:"))
+        })
+        .any(|set| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| set & wanted != 0))
 }

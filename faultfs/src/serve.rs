@@ -1,10 +1,12 @@
 //! What programs do on the disk, done to the folder's own files, with the trouble that the disk has.
 
+mod mutation;
 mod requests;
 
 pub use requests::Server;
 
 use crate::activity::{Activity, Role};
+use crate::points::gate::{Gate, PointAction};
 use crate::process::Process;
 use crate::tree::{Content, FileState, Tree};
 use crate::{Tear, Trouble, WRITEBACK_DELAY};
@@ -43,6 +45,8 @@ pub struct Served {
     ignores_writes: AtomicBool,
     writeback_delay: Mutex<Duration>,
     activity: Mutex<Activity>,
+    /// Its lock is taken before `tree`.
+    pub gate: Gate,
 }
 
 /// A path that leads to the same file for as long as this is kept.
@@ -89,6 +93,7 @@ impl Served {
             ignores_writes: AtomicBool::new(false),
             writeback_delay: Mutex::new(WRITEBACK_DELAY),
             activity: Mutex::default(),
+            gate: Gate::default(),
         })
     }
 
@@ -112,6 +117,12 @@ impl Served {
 
     pub fn met(&self) -> u64 {
         self.met.load(Ordering::Relaxed)
+    }
+
+    pub fn act(&self, action: PointAction) {
+        if self.gate.act(action) {
+            self.met.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// What comes then is what the kernel had kept for programs that are gone.
@@ -411,6 +422,14 @@ impl Served {
             false => file.sync_all()?,
         }
         Ok(longer)
+    }
+
+    /// Records that a sync by the thread `caller` fails at a crash point.
+    fn fail_sync(&self, handle: FileHandle, caller: u32) {
+        if let (Ok(open), Some(caller)) = (self.handle(handle), Process::of_thread(caller)) {
+            open.reader.lock().take();
+            self.state(&open.content).unsynced.sync_failed(caller);
+        }
     }
 
     fn resize(&self, number: u64, handle: Option<FileHandle>, bytes: u64) -> io::Result<()> {

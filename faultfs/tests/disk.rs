@@ -1,5 +1,7 @@
 //! The disk as programs see it, mounted where nobody else does.
 
+#[path = "disk/points.rs"]
+mod points;
 #[path = "../../harness/tests/tools/mod.rs"]
 mod tools;
 

@@ -1,5 +1,7 @@
 //! What only a schedule says of a fault: in which state it hits, and how hard.
 
+mod written;
+
 use crate::links::Shape;
 use crate::{Kind, PlannedFault, Target, When};
 use serde::{Deserialize, Serialize};
@@ -7,38 +9,48 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use testbed::NodeId;
+use written::WrittenDetails;
+
+/// Key of `when.file` in [`Details::unknown`].
+const WHEN_FILE: &str = "when.file";
 
 /// The optional fields of a [`PlannedFault`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "WrittenDetails", into = "WrittenDetails")]
 pub struct Details {
     /// The state that it waits for.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub when: Option<When>,
     /// What the schedule calls the leader: if another node leads, the two exchange their names from here on.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub led_by: Option<NodeId>,
     /// Of faults of links: only those between the target and these nodes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub peers: Option<Target>,
     /// Of `corrupt`: a pattern for the end of the paths of files.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<String>,
     /// Of `corrupt`: how many on each disk.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bits: Option<u64>,
     /// Of `disk-slow`: what each read and sync takes more.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub delay_ms: Option<u64>,
     /// Of a `power-loss` that tears: bytes that are written whole or not at all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub piece: Option<u64>,
     /// Of `maintenance`: its name in the description.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
 
-    /// Fields that mean nothing. The run says so.
-    #[serde(flatten, skip_serializing)]
+    /// Fields that this struct lacks: `when.file`, and those that mean nothing, which the run reports.
     pub unknown: BTreeMap<String, Value>,
+}
+
+impl Details {
+    /// Returns `when.file`: the name of the crash point at which the fault hits.
+    pub fn when_file(&self) -> Option<&str> {
+        self.when.as_ref()?;
+        self.unknown.get(WHEN_FILE)?.as_str()
+    }
+
+    /// Returns the names of the fields that mean nothing.
+    pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &String> {
+        let is_used = |field: &String| field == WHEN_FILE && self.when_file().is_some();
+        self.unknown.keys().filter(move |field| !is_used(field))
+    }
 }
 
 impl PlannedFault {
@@ -70,7 +82,13 @@ impl PlannedFault {
                     "piece: {piece} is neither 512 (a sector) nor 4096 (a page)"
                 ))
             })
-            .or_else(|| details.when.as_ref()?.why_not())
+            .or_else(|| {
+                let when = details.when.as_ref()?;
+                match details.when_file() {
+                    Some(name) => self.why_not_at(name, when),
+                    None => when.why_not(),
+                }
+            })
     }
 }
 

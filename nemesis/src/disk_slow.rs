@@ -1,8 +1,8 @@
 //! Disk slow: what servers read from their disks or sync to them takes a while, as where others use the same disk.
 
-use crate::Kind;
 use crate::definition::{Definition, servers_live};
 use crate::disks::{DiskTrouble, definition};
+use crate::{Kind, PlannedFault};
 use checker::history::faults::FaultColor;
 use std::time::Duration;
 use testbed::disk::Trouble;
@@ -14,8 +14,10 @@ pub static DEFINITION: Definition = definition(
     "disk-slow",
     "disks of servers are slow: what is read or synced takes 100 ms more, or as a schedule says",
     |_| servers_live(FaultColor::Amber),
-    |fault| {
-        let longer = fault.details.delay_ms.map_or(LONGER, Duration::from_millis);
-        DiskTrouble::create(Kind::DiskSlow, Trouble::Slow(longer))
-    },
+    |fault| DiskTrouble::create(Kind::DiskSlow, Trouble::Slow(delay(fault))),
 );
+
+/// Returns how much longer the fault makes an operation take.
+pub(crate) fn delay(fault: &PlannedFault) -> Duration {
+    fault.details.delay_ms.map_or(LONGER, Duration::from_millis)
+}

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
-use testbed::disk::{Disk, Trouble};
+use testbed::disk::{Disk, PointAction, Trouble};
 use testbed::{NodeId, Process, ProcessState};
 
 /// A file is not waited for any longer on a disk that is slower than this.
@@ -51,6 +51,8 @@ pub(crate) const TARGETS: &[Target] = &[Target::Leader, Target::Follower, Target
 pub(crate) struct DiskTrouble {
     kind: Kind,
     trouble: Trouble,
+    /// Present if only the operation at a crash point is hit, and not the whole disk.
+    at_point: Option<PointAction>,
     /// Noted before their disks are touched.
     hit: Servers,
     /// Requests that met the trouble. A disk forgets them when it is well, and healing may take several tries.
@@ -61,9 +63,19 @@ pub(crate) struct DiskTrouble {
 
 impl DiskTrouble {
     pub(crate) fn create(kind: Kind, trouble: Trouble) -> Box<dyn Nemesis> {
+        Self::boxed(kind, trouble, None)
+    }
+
+    /// Creates the fault that applies `action` to the operation at which its target is frozen.
+    pub(crate) fn at_point(kind: Kind, action: PointAction) -> Box<dyn Nemesis> {
+        Self::boxed(kind, Trouble::None, Some(action))
+    }
+
+    fn boxed(kind: Kind, trouble: Trouble, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
         Box::new(Self {
             kind,
             trouble,
+            at_point,
             hit: Servers::default(),
             met: BTreeMap::new(),
             left_down: Vec::new(),
@@ -127,6 +139,25 @@ pub(crate) async fn order<T: Send + 'static>(
         .map_err(|error| Error::Failed(format!("an order to a disk: {error}")))
 }
 
+/// Disarms the crash points of a node's disk, and applies the action if it is frozen.
+pub(crate) async fn act(ctx: &Context, node: &NodeId, action: PointAction) -> Result<()> {
+    Ok(order(&of(ctx, node)?, move |disk| disk.act(action)).await??)
+}
+
+/// Fails or delays the operation at which a disk is frozen, and describes what happened.
+async fn hit_operation(disk: &Arc<dyn Disk>, node: &NodeId, action: PointAction) -> Result<String> {
+    let hit = order(disk, move |disk| disk.act(action).map(|()| disk.met()));
+    if hit.await?? == 0 {
+        let text = format!("{node}: the process at the crash point has exited");
+        return Err(Error::NoEffect(text));
+    }
+    Ok(match action {
+        PointAction::Delay(delay) => format!("the operation is delayed by {delay:?}"),
+        PointAction::NoSpace => "the operation failed with ENOSPC".into(),
+        _ => "the operation failed with EIO".into(),
+    })
+}
+
 #[async_trait]
 impl Nemesis for DiskTrouble {
     fn kind(&self) -> Kind {
@@ -151,9 +182,12 @@ impl Nemesis for DiskTrouble {
         }
         disks.iter().for_each(|disk| disk.set_trouble(self.trouble));
         let at = ctx.clock.now();
-        let trouble = self.trouble;
+        let (trouble, at_point) = (self.trouble, self.at_point);
         let probes = aim.nodes.iter().zip(&disks).map(|(node, disk)| async move {
-            let met = prove(disk, node.as_str(), trouble).await?;
+            let met = match at_point {
+                Some(action) => hit_operation(disk, node, action).await?,
+                None => prove(disk, node.as_str(), trouble).await?,
+            };
             Ok::<_, Error>((node.to_string(), json!(met)))
         });
         let proof = try_join_all(probes).await?.into_iter().collect();

@@ -28,7 +28,7 @@ impl Plan {
                 ));
                 fault.target = hit;
             }
-            for field in fault.details.unknown.keys() {
+            for field in fault.details.ignored_fields() {
                 changes.push(format!("{name} has no field `{field}`: it is ignored"));
             }
         }

@@ -12,6 +12,7 @@ pub mod client_clock;
 pub mod clock;
 mod context;
 pub mod corrupt;
+mod crash_point;
 pub mod deck;
 pub mod definition;
 mod details;
@@ -249,7 +250,7 @@ pub fn of(fault: &PlannedFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
         return Box::new(helper::OfHelper::new(fault.kind, name));
     }
-    (fault.kind.definition().create)(fault)
+    crash_point::AtPoint::create(fault).unwrap_or_else(|| (fault.kind.definition().create)(fault))
 }
 
 #[deprecated(note = "it is called Surroundings")]

@@ -80,6 +80,7 @@ impl PlannedFault {
     /// Whether it waits for a state that is gone when the cluster is whole again.
     pub(crate) fn awaits_transient(&self) -> bool {
         self.details.when.as_ref().is_some_and(When::is_transient)
+            || self.details.when_file().is_some()
     }
 
     /// Whether it is to begin before the cluster has recovered from an earlier fault.

@@ -1,12 +1,14 @@
 //! Follows a plan: each fault written down before and after, each bounded, and in the end everything healed whatever
 //! happened. Faults that overlap are a `group`; between two groups the cluster gets time to become whole. `aiming` finds the
-//! moment and the nodes of a fault, `injection` takes it from there to its healing, and a [`Supervisor`] watches the servers.
+//! moment and the nodes of a fault (`at_point` if it waits for a crash point), `injection` takes it from there to its
+//! healing, and a [`Supervisor`] watches the servers.
 //!
 //! A fault that fails is recorded and the run goes on; what of it could not be healed is tried again before the next
 //! one. A server that exits unexpectedly is recorded as `unexpected-exit`, or as `host-lost` if it went down with its
 //! machine, and is restarted so that the run can continue.
 
 mod aiming;
+mod at_point;
 mod group;
 mod injection;
 

@@ -61,13 +61,17 @@ impl When {
     pub(crate) fn why_not(&self) -> Option<String> {
         if !self.is_transient() && self.committed.is_none() {
             return Some(
-                "`when` needs one of log, image_percent, behind, election, committed".into(),
+                "`when` needs one of log, image_percent, behind, election, committed, file".into(),
             );
         }
         (self.log.as_deref() == Some(""))
             .then(|| "when.log: the text is empty".to_owned())
             .or(outside("when.image_percent", self.image_percent, 1, 99))
-            .or(outside("when.within_ms", self.within_ms, 1, 3_600_000))
+            .or(self.wrong_timeout())
+    }
+
+    pub(crate) fn wrong_timeout(&self) -> Option<String> {
+        outside("when.within_ms", self.within_ms, 1, 3_600_000)
     }
 
     /// What a replay waits for to find the cluster as it is now. `disturbed`: other faults are in force.

@@ -1,12 +1,13 @@
 //! Disks of nodes on which things can go wrong: [`faultfs`] over a node's data.
 
 use crate::{Environment, Error, Result};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use faultfs::{Activity, Flip, Tear, Trouble};
+pub use faultfs::{Activity, Flip, Freeze, ParsePointError, Point, PointAction, Tear, Trouble};
 
 /// Why nodes have no such disks.
 pub const NO_DISKS: &str = "nodes there have no disks on which things can go wrong; those of netns, ssh and vagrant can have them";
@@ -43,6 +44,22 @@ pub trait Disk: Send + Sync {
     /// Returns how much data has been written through the disk, or `None` if the disk does not count it.
     fn activity(&self) -> Result<Option<Activity>> {
         Ok(None)
+    }
+    /// Returns how often the disk has passed each crash point.
+    fn points(&self) -> Result<BTreeMap<Point, u64>> {
+        Ok(BTreeMap::new())
+    }
+    /// Makes the disk freeze at the first of these points that it reaches, until [`Disk::act`] is called.
+    fn arm(&self, _points: &[Point]) -> Result<()> {
+        Err(Error::Unsupported("this disk has no crash points".into()))
+    }
+    /// Returns the point at which the disk is frozen, if it is.
+    fn frozen(&self) -> Result<Option<Freeze>> {
+        Ok(None)
+    }
+    /// Disarms all points. If the disk is frozen, applies the action to the operation at the point.
+    fn act(&self, _action: PointAction) -> Result<()> {
+        Ok(())
     }
 }
 
@@ -120,5 +137,23 @@ impl Disk for faultfs::Disk {
 
     fn activity(&self) -> Result<Option<Activity>> {
         Ok(Some(self.activity()))
+    }
+
+    fn points(&self) -> Result<BTreeMap<Point, u64>> {
+        Ok(self.points())
+    }
+
+    fn arm(&self, points: &[Point]) -> Result<()> {
+        self.arm(points);
+        Ok(())
+    }
+
+    fn frozen(&self) -> Result<Option<Freeze>> {
+        Ok(self.frozen())
+    }
+
+    fn act(&self, action: PointAction) -> Result<()> {
+        self.act(action);
+        Ok(())
     }
 }

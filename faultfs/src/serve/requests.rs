@@ -1,7 +1,10 @@
 //! The kernel's requests, as FUSE has them, and their replies.
 
+use super::mutation::Mutation;
+use super::mutation::Subject::{Entry, File};
 use super::{Served, options};
 use crate::Trouble;
+use crate::points::OperationKind as Kind;
 use fuser::{
     Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags,
     Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
@@ -23,6 +26,7 @@ const VALID: Duration = Duration::from_secs(60);
 const GENERATION: Generation = Generation(0);
 
 /// What answers the kernel.
+#[derive(Clone)]
 pub struct Server(pub Arc<Served>);
 
 impl Server {
@@ -40,6 +44,30 @@ impl Server {
             answer();
         });
     }
+
+    /// Creates a directory entry with `make`.
+    fn make(
+        &self,
+        mutation: Mutation<'_>,
+        (parent, name): (INodeNo, &OsStr),
+        owner: Owner,
+        reply: ReplyEntry,
+        make: impl FnOnce(&Path) -> io::Result<()> + Send + 'static,
+    ) {
+        let name = name.to_owned();
+        self.mutate(
+            mutation,
+            move |served, _| served.make(parent, &name, owner, make),
+            |_, made| entry(reply, made.map(|(found, ())| found)),
+        );
+    }
+
+    fn synced(&self, reply: ReplyEmpty, result: io::Result<Duration>) {
+        match result {
+            Ok(longer) => self.later(longer, || reply.ok()),
+            Err(error) => reply.error(error.into()),
+        }
+    }
 }
 
 fn empty(reply: ReplyEmpty, done: io::Result<()>) {
@@ -56,8 +84,11 @@ fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
     }
 }
 
-fn made(reply: ReplyEntry, made: io::Result<(FileAttr, ())>) {
-    entry(reply, made.map(|(found, ())| found));
+fn attr(reply: ReplyAttr, found: io::Result<FileAttr>) {
+    match found {
+        Ok(found) => reply.attr(&VALID, &found),
+        Err(error) => reply.error(error.into()),
+    }
 }
 
 impl Filesystem for Server {
@@ -70,15 +101,12 @@ impl Filesystem for Server {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        match self.0.attributes(ino.0) {
-            Ok(found) => reply.attr(&VALID, &found),
-            Err(error) => reply.error(error.into()),
-        }
+        attr(reply, self.0.attributes(ino.0));
     }
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -95,19 +123,20 @@ impl Filesystem for Server {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let change = || {
+        let change = move |served: &Served, _: &[u8]| {
             if let Some(bytes) = size {
-                self.0.resize(ino.0, fh, bytes)?;
+                served.resize(ino.0, fh, bytes)?;
             }
             if (mode, uid, gid).ne(&(None, None, None)) || atime.is_some() || mtime.is_some() {
-                self.0.change(ino.0, mode, (uid, gid), (atime, mtime))?;
+                served.change(ino.0, mode, (uid, gid), (atime, mtime))?;
             }
-            self.0.attributes(ino.0)
+            served.attributes(ino.0)
         };
-        match change() {
-            Ok(found) => reply.attr(&VALID, &found),
-            Err(error) => reply.error(error.into()),
+        if size.is_none() {
+            return attr(reply, change(&self.0, &[]));
         }
+        let mutation = Mutation::new(self, request, Kind::Truncate, &[File(ino)]);
+        self.mutate(mutation, change, |_, found| attr(reply, found));
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
@@ -119,7 +148,7 @@ impl Filesystem for Server {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -130,13 +159,14 @@ impl Filesystem for Server {
     ) {
         let kind = SFlag::from_bits_truncate(mode & libc::S_IFMT);
         let mode = Mode::from_bits_truncate(mode & !umask);
-        let make = |path: &Path| Ok(mknod(path, kind, mode, rdev.into())?);
-        made(reply, self.0.make(parent, name, owner, make));
+        let make = move |path: &Path| Ok(mknod(path, kind, mode, rdev.into())?);
+        let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
+        self.make(mutation, (parent, name), owner, reply, make);
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -144,34 +174,49 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let make = |path: &Path| fs::DirBuilder::new().mode(mode & !umask).create(path);
-        made(reply, self.0.make(parent, name, owner, make));
+        let make = move |path: &Path| fs::DirBuilder::new().mode(mode & !umask).create(path);
+        let mutation = Mutation::new(self, request, Kind::Mkdir, &[Entry(parent, name)]);
+        self.make(mutation, (parent, name), owner, reply, make);
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(reply, self.0.remove(parent, name, fs::remove_file));
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let mutation = Mutation::new(self, request, Kind::Unlink, &[Entry(parent, name)]);
+        let name = name.to_owned();
+        self.mutate(
+            mutation,
+            move |served, _| served.remove(parent, &name, fs::remove_file),
+            |_, done| empty(reply, done),
+        );
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(reply, self.0.remove(parent, name, fs::remove_dir));
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let mutation = Mutation::new(self, request, Kind::Rmdir, &[Entry(parent, name)]);
+        let name = name.to_owned();
+        self.mutate(
+            mutation,
+            move |served, _| served.remove(parent, &name, fs::remove_dir),
+            |_, done| empty(reply, done),
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         link_name: &OsStr,
         target: &Path,
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let make = |path: &Path| symlink(target, path);
-        made(reply, self.0.make(parent, link_name, owner, make));
+        let target = target.to_owned();
+        let make = move |path: &Path| symlink(target, path);
+        let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, link_name)]);
+        self.make(mutation, (parent, link_name), owner, reply, make);
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         newparent: INodeNo,
@@ -180,25 +225,32 @@ impl Filesystem for Server {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        empty(
-            reply,
-            self.0.rename((parent, name), (newparent, newname), flags),
+        let subjects = [Entry(parent, name), Entry(newparent, newname)];
+        let mutation = Mutation::new(self, request, Kind::Rename, &subjects);
+        let (name, newname) = (name.to_owned(), newname.to_owned());
+        self.mutate(
+            mutation,
+            move |served, _| served.rename((parent, &name), (newparent, &newname), flags),
+            |_, done| empty(reply, done),
         );
     }
 
     fn link(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         newparent: INodeNo,
         newname: &OsStr,
         reply: ReplyEntry,
     ) {
-        let make = || {
-            fs::hard_link(self.0.path(ino.0)?, self.0.entry(newparent, newname)?)?;
-            self.0.look(newparent, newname)
+        let subjects = [File(ino), Entry(newparent, newname)];
+        let mutation = Mutation::new(self, request, Kind::Link, &subjects);
+        let newname = newname.to_owned();
+        let link = move |served: &Served, _: &[u8]| {
+            fs::hard_link(served.path(ino.0)?, served.entry(newparent, &newname)?)?;
+            served.look(newparent, &newname)
         };
-        entry(reply, make());
+        self.mutate(mutation, link, |_, found| entry(reply, found));
     }
 
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -210,7 +262,7 @@ impl Filesystem for Server {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -223,7 +275,10 @@ impl Filesystem for Server {
         let mut options = options(OpenFlags(flags));
         options.write(true).create(true).mode(mode & !umask);
         options.create_new(flags & libc::O_EXCL != 0);
-        match self.0.create(parent, name, owner, &options) {
+        let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
+        let name = name.to_owned();
+        let create = move |served: &Served, _: &[u8]| served.create(parent, &name, owner, &options);
+        self.mutate(mutation, create, |_, created| match created {
             Ok((found, handle)) => reply.created(
                 &VALID,
                 &found,
@@ -232,7 +287,7 @@ impl Filesystem for Server {
                 FopenFlags::FOPEN_KEEP_CACHE,
             ),
             Err(error) => reply.error(error.into()),
-        }
+        });
     }
 
     fn read(
@@ -255,7 +310,7 @@ impl Filesystem for Server {
     fn write(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         fh: FileHandle,
         offset: u64,
         data: &[u8],
@@ -264,19 +319,26 @@ impl Filesystem for Server {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let written = data.len() as u32;
-        let write = || {
-            let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-            self.0.write(fh, offset, data, is_writeback)?;
+        let (written, caller) = (data.len() as u32, request.pid());
+        let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let write = move |served: &Served, data: &[u8]| {
+            served.write(fh, offset, data, is_writeback)?;
             match flags.0 & libc::O_DSYNC {
                 0 => Ok(Duration::ZERO),
-                _ => self.0.sync(fh, true, request.pid()),
+                _ => served.sync(fh, true, caller),
             }
         };
-        match write() {
-            Ok(longer) => self.later(longer, move || reply.written(written)),
+        let respond = move |server: &Self, result: io::Result<Duration>| match result {
+            Ok(longer) => server.later(longer, move || reply.written(written)),
             Err(error) => reply.error(error.into()),
+        };
+        // The kernel decides when it flushes mapped memory, so that is not a point. It also passes a frozen disk: such
+        // changes survive a kill, and a process cannot exit before they are flushed.
+        if is_writeback {
+            return respond(self, write(&self.0, data));
         }
+        let mutation = Mutation::new(self, request, Kind::Write, &[File(ino)]);
+        self.mutate(mutation.with_data(data), write, respond);
     }
 
     fn flush(&self, _: &Request, _: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -300,15 +362,18 @@ impl Filesystem for Server {
     fn fsync(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         fh: FileHandle,
         datasync: bool,
         reply: ReplyEmpty,
     ) {
-        match self.0.sync(fh, datasync, request.pid()) {
-            Ok(longer) => self.later(longer, || reply.ok()),
-            Err(error) => reply.error(error.into()),
-        }
+        let caller = request.pid();
+        let mutation = Mutation::new(self, request, Kind::Sync, &[File(ino)]);
+        self.mutate(
+            mutation.syncing(fh),
+            move |served, _| served.sync(fh, datasync, caller),
+            |server, result| server.synced(reply, result),
+        );
     }
 
     fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -343,11 +408,13 @@ impl Filesystem for Server {
         reply.ok();
     }
 
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        match self.0.access() {
-            Ok(longer) => self.later(longer, || reply.ok()),
-            Err(error) => reply.error(error.into()),
-        }
+    fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        let mutation = Mutation::new(self, request, Kind::SyncDir, &[File(ino)]);
+        self.mutate(
+            mutation,
+            |served, _| served.access(),
+            |server, result| server.synced(reply, result),
+        );
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
@@ -372,14 +439,19 @@ impl Filesystem for Server {
 
     fn fallocate(
         &self,
-        _: &Request,
-        _: INodeNo,
+        request: &Request,
+        ino: INodeNo,
         fh: FileHandle,
         offset: u64,
         length: u64,
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        empty(reply, self.0.reserve(fh, offset, length, mode));
+        let mutation = Mutation::new(self, request, Kind::Fallocate, &[File(ino)]);
+        self.mutate(
+            mutation,
+            move |served, _| served.reserve(fh, offset, length, mode),
+            |_, done| empty(reply, done),
+        );
     }
 }

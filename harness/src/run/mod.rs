@@ -6,6 +6,7 @@
 pub(crate) mod background;
 mod checked;
 mod client_errors;
+mod crash_points;
 mod disk_stops;
 mod faults;
 pub mod judge;
@@ -97,6 +98,7 @@ pub async fn test(
     }
     progress.phase("collect", "logs");
     let missing = collect(&prepared, &folder).await;
+    crash_points::keep(&prepared, &folder).await;
     stored.run.data_bytes = data_bytes(&prepared).await;
     stored.run.misunderstood = prepared.system.misunderstood();
     stored.run.failed_helpers = prepared.system.failed_helpers();

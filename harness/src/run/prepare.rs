@@ -1,7 +1,7 @@
 //! From a checked spec to a run that can begin: its environment is made, with all that its faults need.
 
 use super::program::Binary;
-use super::{machines, prefill, workload};
+use super::{crash_points, machines, prefill, workload};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::Spec;
@@ -83,7 +83,7 @@ impl Checked {
             _ => Some(testbed::open(name, spec.nodes, dir).await?),
         };
         if let Some(environment) = &environment
-            && let Err(error) = equip(environment.as_ref(), system.as_ref(), &kinds).await
+            && let Err(error) = equip(environment.as_ref(), system.as_ref(), &kinds, &spec).await
         {
             if let Err(other) = environment.teardown().await {
                 tracing::error!(%other, "not everything was undone");
@@ -110,10 +110,11 @@ async fn equip(
     environment: &dyn Environment,
     system: &dyn System,
     kinds: &[Kind],
+    spec: &Spec,
 ) -> nemesis::Result<()> {
     nemesis::check(kinds, environment, system)?;
     let nodes = environment.nodes();
-    if nemesis::need_disks(kinds, system) {
+    if nemesis::need_disks(kinds, system) || crash_points::are_scheduled(spec) {
         let mounting = nodes.iter().map(|node| async {
             let data = systems::data_folder(node.as_ref());
             node.mount_disk(&data).await

@@ -16,7 +16,7 @@ use std::time::SystemTime;
 /// Longer addresses are nobody's.
 const LENGTH_MAX: usize = 1_024;
 
-const FILES: [&str; 26] = [
+const FILES: [&str; 27] = [
     "report.html",
     "results.json",
     "spec.yaml",
@@ -26,6 +26,7 @@ const FILES: [&str; 26] = [
     "probes.jsonl",
     "status.jsonl",
     "processes.jsonl",
+    "crash-points.jsonl",
     "junit.xml",
     "shakedown.log",
     "report.md",

@@ -6,16 +6,16 @@ use crate::systems::store;
 use crate::tools::has;
 use crate::workplace::Workplace;
 
-const VALID: i32 = 0;
-const INVALID: i32 = 1;
-const UNKNOWN: i32 = 2;
+pub const VALID: i32 = 0;
+pub const INVALID: i32 = 1;
+pub const UNKNOWN: i32 = 2;
 
 pub const POWER_LOSS: &str =
     "{kind: power-loss, target: all, start_ms: 2500, duration_ms: 100, pause_ms: 500}";
 pub const DISK_ERROR: &str =
     "{kind: disk-error, target: n1, start_ms: 500, duration_ms: 500, pause_ms: 500}";
 
-/// Returns a spec for `stores/journal.yaml`.
+/// Returns a spec for a toy store with one server.
 pub fn spec(settings: &str, faults: &[&str]) -> String {
     let load = "nodes: 1, workloads: [ledger], time: 4s, rate: 40, clients: 2, min_ops: 5, quiet: 0s, prefill: 0B";
     let schedule = faults.join(", ");

@@ -4,6 +4,7 @@ mod archive;
 mod bisect;
 mod blame;
 mod board;
+mod crash_points;
 mod disk;
 mod earlier;
 mod evidence;

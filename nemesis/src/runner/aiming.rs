@@ -31,11 +31,15 @@ impl<'a> Run<'a> {
         self.until(|| place == 0 || group.due(place).is_some())
             .await;
         let mut watch = None;
-        if let Some(when) = &fault.details.when {
+        let point = fault.crash_point();
+        if let (Some(when), None) = (&fault.details.when, &point) {
             watch = Some((when, Watch::begin(self.ctx, when, &group.before).await));
         }
         if let Some(due) = group.due(place) {
             self.wait(due, Some(group)).await?;
+        }
+        if let Some(point) = point {
+            return self.aim_at_point(group, place, point).await;
         }
         self.until(|| group.may_begin(place)).await;
         if *self.stop.borrow() {
@@ -76,7 +80,8 @@ impl<'a> Run<'a> {
             if group.is_busy() {
                 end = Instant::now() + LEADER_LIMIT;
             }
-            match self.draw(group, place, &view, matched.as_ref()) {
+            let (named, ordered) = self.name_targets(group, place, &view, matched.as_ref());
+            match self.draw(group, place, &named, &ordered) {
                 Ok(aim) => break aim,
                 Err(error) if is_settled || Instant::now() >= end => {
                     return fail(error.to_string()).await;
@@ -85,24 +90,37 @@ impl<'a> Run<'a> {
                 Err(_) => (began, view) = (Instant::now(), look().await),
             }
         };
-        self.note_state(fault, &view, group.is_busy());
+        self.begin(group, place, began, &view, &mut aim, seen);
+        Ok(Some(aim))
+    }
+
+    /// Gives the fault its nodes, and notes the state of the cluster. `seen` describes what it has waited for.
+    pub(super) fn begin(
+        &self,
+        group: &Group<'_>,
+        place: usize,
+        began: Instant,
+        view: &View,
+        aim: &mut Aim,
+        seen: Option<String>,
+    ) {
+        self.note_state(&group.faults[place], view, group.is_busy());
         let cluster = view.why_not_whole().unwrap_or_else(|| "whole".into());
         aim.shape.insert("cluster".into(), json!(cluster));
         aim.shape
             .extend(seen.map(|seen| (WHEN.into(), json!(seen))));
         self.last_hit.lock().clone_from(&aim.nodes);
-        group.begin(place, began, &mut aim);
-        Ok(Some(aim))
+        group.begin(place, began, aim);
     }
 
-    /// An aim at nodes that are free. Where there is none, other faults may be healed before their turn.
-    fn draw(
+    /// Returns the fault with real nodes in place of names and relative targets, and the view in the order of the names.
+    pub(super) fn name_targets(
         &self,
         group: &Group<'_>,
         place: usize,
         view: &View,
         matched: Option<&NodeId>,
-    ) -> Result<Aim> {
+    ) -> (PlannedFault, View) {
         let mut fault = group.faults[place].clone();
         let names = self.rename(group, &fault, view);
         let last_hit = self.last_hit.lock().clone();
@@ -126,12 +144,27 @@ impl<'a> Run<'a> {
                 *target = Target::Nodes(nodes);
             }
         }
-        let (nemesis, view) = (crate::of(&fault), view.clone().ordered(&names));
-        let mut stream = Stream::derive(self.plan.seed, &format!("nemesis/fault/{}", fault.number));
+        (fault, view.clone().ordered(&names))
+    }
+
+    /// Returns the random numbers by which a fault's target is drawn.
+    pub(super) fn stream(&self, fault: &PlannedFault) -> Stream {
+        Stream::derive(self.plan.seed, &format!("nemesis/fault/{}", fault.number))
+    }
+
+    /// An aim at nodes that are free. Where there is none, other faults may be healed before their turn.
+    pub(super) fn draw(
+        &self,
+        group: &Group<'_>,
+        place: usize,
+        fault: &PlannedFault,
+        view: &View,
+    ) -> Result<Aim> {
+        let (nemesis, mut stream) = (crate::of(fault), self.stream(fault));
         let mut why_not = Error::Failed(format!("another fault has `{}`", fault.target));
         let mut stage = Stage::Blocked;
         for _ in 0..DRAWS {
-            match nemesis.aim(&fault, &view, &mut stream) {
+            match nemesis.aim(fault, view, &mut stream) {
                 Ok(aim) => match group.in_the_way(place, &aim.nodes) {
                     None => return Ok(aim),
                     Some(Stage::Healing) => stage = Stage::Planned,

@@ -32,6 +32,8 @@ struct Life<'a> {
     stage: Stage,
     began: Instant,
     aim: Aim,
+    /// Whether it has a crash point that has not been armed yet.
+    is_unarmed: bool,
 }
 
 impl Life<'_> {
@@ -50,6 +52,11 @@ impl Life<'_> {
         matches!(self.stage, Stage::Injecting | Stage::InForce)
     }
 
+    /// Returns whether it is starting the servers that it has killed.
+    fn is_restarting(&self) -> bool {
+        self.stage == Stage::Healing && matches!(self.fault.kind, Kind::Kill | Kind::PowerLoss)
+    }
+
     fn has(&self, node: &NodeId) -> bool {
         self.stage < Stage::Over && self.aim.nodes.contains(node)
     }
@@ -62,6 +69,7 @@ impl<'a> Group<'a> {
             stage: Stage::Planned,
             began: Instant::now(),
             aim: Aim::default(),
+            is_unarmed: fault.crash_point().is_some(),
         });
         Self {
             faults,
@@ -91,8 +99,22 @@ impl<'a> Group<'a> {
         })
     }
 
+    /// Returns whether the crash point of a fault may be armed. A disk serves the point of one fault at a time.
+    pub fn may_arm(&self, place: usize) -> bool {
+        self.lives.lock()[..place].iter().all(Life::has_hit)
+    }
+
+    pub fn note_armed(&self, place: usize) {
+        self.lives.lock()[place].is_unarmed = false;
+    }
+
     pub fn may_heal(&self, place: usize) -> bool {
         let (lives, end_ms) = (self.lives.lock(), self.faults[place].end_ms());
+        // The next fault's crash point may lie in the recovery that this healing starts.
+        let next = lives.iter().find(|other| !other.has_hit());
+        if next.is_some_and(|next| next.is_unarmed && next.fault.start_ms <= end_ms) {
+            return false;
+        }
         lives.iter().any(|other| other.stage == Stage::Blocked)
             || lives.iter().all(|other| {
                 (other.has_hit() || other.fault.start_ms >= end_ms)
@@ -131,7 +153,12 @@ impl<'a> Group<'a> {
     /// The stage of a fault that keeps the one in this place from these nodes.
     pub fn in_the_way(&self, place: usize, nodes: &[NodeId]) -> Option<Stage> {
         let (lives, kind) = (self.lives.lock(), self.faults[place].kind);
+        let is_at_point = self.faults[place].crash_point().is_some();
         let clashing = lives.iter().filter(|other| {
+            // The interrupted healing is completed when the group is over.
+            if is_at_point && other.is_restarting() {
+                return false;
+            }
             // Two signals that are under way at once leave one without its proof.
             let both_signal = kind.silences() && other.fault.kind.silences();
             let races = (both_signal || kind.cuts_power_during(other.fault.kind))
@@ -165,6 +192,7 @@ impl<'a> Group<'a> {
             stage: Stage::Injecting,
             began,
             aim: aim.clone(),
+            is_unarmed: false,
         };
         let with = impact();
         aim.hit_leader |= with.leader && !without.leader;

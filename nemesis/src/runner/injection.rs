@@ -41,7 +41,9 @@ impl<'a> Run<'a> {
         };
         self.note(&begun.record(Step::Intend, intention)).await?;
 
-        let mut effect = match self.inject(begun.nemesis.as_mut(), &begun.aim).await {
+        let injected = self.inject(begun.nemesis.as_mut(), &begun.aim).await;
+        let resumed = self.resume_disks(fault, &begun.aim).await;
+        let mut effect = match injected.and_then(|effect| resumed.map(|()| effect)) {
             Ok(effect) => effect,
             Err(error) => {
                 let (mut error, aim) = (error.to_string(), begun.aim.clone());

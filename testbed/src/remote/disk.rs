@@ -2,7 +2,7 @@
 
 use super::channel::{Channel, ask_for};
 use super::protocol::{AgentAnswer, Ask};
-use crate::disk::{Activity, Disk, Flip, Tear, Trouble};
+use crate::disk::{Activity, Disk, Flip, Freeze, Point, PointAction, Tear, Trouble};
 use crate::process::lock;
 use crate::{Error, Result, files};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -47,11 +47,15 @@ pub struct DiskRequest {
     method: Method,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Method {
     FinishSetup,
     Activity,
+    Points,
+    Arm(Vec<Point>),
+    Frozen,
+    Act(PointAction),
 }
 
 /// The agent's end.
@@ -124,6 +128,10 @@ impl AgentDisk {
         Ok(match request.method {
             Method::FinishSetup => json!(disk.finish_setup()?),
             Method::Activity => json!(disk.activity()?),
+            Method::Points => json!(disk.points()?),
+            Method::Arm(points) => json!(disk.arm(&points)?),
+            Method::Frozen => json!(disk.frozen()?),
+            Method::Act(action) => json!(disk.act(action)?),
         })
     }
 
@@ -261,5 +269,21 @@ impl Disk for RemoteDisk {
 
     fn activity(&self) -> Result<Option<Activity>> {
         self.call(Method::Activity)
+    }
+
+    fn points(&self) -> Result<BTreeMap<Point, u64>> {
+        self.call(Method::Points)
+    }
+
+    fn arm(&self, points: &[Point]) -> Result<()> {
+        self.call(Method::Arm(points.to_vec()))
+    }
+
+    fn frozen(&self) -> Result<Option<Freeze>> {
+        self.call(Method::Frozen)
+    }
+
+    fn act(&self, action: PointAction) -> Result<()> {
+        self.call(Method::Act(action))
     }
 }

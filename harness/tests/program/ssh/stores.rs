@@ -2,6 +2,7 @@
 
 use super::lab::{self, in_lab, lab};
 use super::{SHAKEDOWN, said, shakedown, shakedown_of};
+use crate::crash_points::{BEFORE_RENAME, IN_RECOVERY, at};
 use crate::disk::{self, DISK_ERROR, POWER_LOSS};
 use crate::faults::can_have;
 use crate::images;
@@ -25,25 +26,48 @@ fn disks_on_machines_give_the_same_verdicts() {
 #[test]
 #[ignore = "played in a lab"]
 fn disk_verdicts() {
-    for file in ["journal.yaml", "journal.py"] {
-        std::fs::copy(store(file), lab().join(file)).unwrap();
-    }
-    let (spec, system) = (lab().join("spec.yaml"), lab().join("journal.yaml"));
     for (settings, faults, exit_code) in [
         ("fsync: stop", &[DISK_ERROR, POWER_LOSS][..], 0),
         ("fsync: retry", &[DISK_ERROR, POWER_LOSS], 1),
         ("fsync: never, directory: .", &[POWER_LOSS], 2),
     ] {
-        std::fs::write(&spec, disk::spec(settings, faults)).unwrap();
-        let mut command = shakedown_of(SHAKEDOWN.as_ref(), &["test", "--env", "ssh"]);
-        let output = command
-            .arg(&spec)
-            .arg("--system")
-            .arg(&system)
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(exit_code), "{}", said(&output));
+        assert_verdict("journal", &disk::spec(settings, faults), exit_code);
     }
+}
+
+#[test]
+fn crash_points_are_hit_on_machines() {
+    if has(&["python3"]) && can_have("power-loss") {
+        in_lab(1, "ssh::stores::crash_point_verdicts");
+    }
+}
+
+#[test]
+#[ignore = "played in a lab"]
+fn crash_point_verdicts() {
+    let kill = at("kill", "matched", 1500, BEFORE_RENAME);
+    let again = at("kill", "same", 1700, IN_RECOVERY);
+    let error = at("disk-error", "matched", 2500, BEFORE_RENAME);
+    let correct = disk::spec("", &[&kill, &again, &error]);
+    assert_verdict("rewrite", &correct, 0);
+    assert_verdict("rewrite", &disk::spec("mistake: unlink-first", &[&kill]), 1);
+}
+
+/// Runs a toy store on the lab's machine, and checks the exit code.
+fn assert_verdict(toy: &str, spec: &str, exit_code: i32) {
+    let [system, program] = ["yaml", "py"].map(|extension| format!("{toy}.{extension}"));
+    for file in [&system, &program] {
+        std::fs::copy(store(file), lab().join(file)).unwrap();
+    }
+    std::fs::write(lab().join("spec.yaml"), spec).unwrap();
+    let mut command = shakedown_of(SHAKEDOWN.as_ref(), &["test", "--env", "ssh"]);
+    command.arg(lab().join("spec.yaml"));
+    let output = command
+        .arg("--system")
+        .arg(lab().join(system))
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(exit_code), "{}", said(&output));
 }
 
 #[test]

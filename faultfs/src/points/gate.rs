@@ -1,0 +1,221 @@
+//! Freezes a disk at the first armed point that it reaches, until the controller decides what happens there.
+//!
+//! The disk does not know which fault is planned. A controller can therefore arm several disks, choose the one that was
+//! first, write its journal, and resume the others as if nothing had happened.
+//!
+//! A frozen disk keeps each request as a closure instead of blocking one of its few threads. A process cannot die while
+//! FUSE holds one of its requests, so a watcher thread answers the requests of callers that have been killed.
+
+use super::trace::{Operation, Trace};
+use super::{Point, Side};
+use crate::process::has_signal_pending;
+use nix::libc;
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Interval at which the callers of held requests are checked for signals.
+const WATCH_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The point at which a disk is frozen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Freeze {
+    pub point: Point,
+    /// The operation at the point with its real paths, such as `rename snap/7.tmp -> snap/7.db`.
+    pub operation: String,
+    /// The last operations that succeeded, oldest first.
+    pub recent_operations: Vec<String>,
+    /// How long the disk has been frozen.
+    pub elapsed: Duration,
+}
+
+/// What happens to the operation at which a disk is frozen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum PointAction {
+    /// It continues, and so do all others.
+    Resume,
+    /// It fails with `EIO`, unless it has already happened. The others continue.
+    IoError,
+    /// It fails with `ENOSPC`, unless it has already happened. The others continue.
+    NoSpace,
+    /// It continues after this time. The others continue at once.
+    Delay(Duration),
+    /// Its caller is about to be killed. The disk stays frozen until the next action.
+    Crash,
+}
+
+/// How a held request ends.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Outcome {
+    Run,
+    /// The operation fails with this error number, as it would on a bad disk.
+    Fail(i32),
+    /// The caller will never see the reply, and the operation must leave no trace.
+    Abandon,
+}
+
+/// A request that has not been answered.
+pub struct Held {
+    /// The thread that waits for the reply.
+    pub caller: u32,
+    pub finish: Box<dyn FnOnce(Outcome) + Send>,
+}
+
+/// Every operation that changes the disk passes through this twice.
+#[derive(Clone, Default)]
+pub struct Gate(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    trace: Trace,
+    armed: Vec<Point>,
+    frozen: Option<Frozen>,
+    /// A kill may stop a server's processes before it ends them, and waits until they have stopped.
+    expects_crash: bool,
+}
+
+struct Frozen {
+    point: Point,
+    operation: String,
+    since: Instant,
+    /// The request that reached the point.
+    first: Option<Held>,
+    later: Vec<Held>,
+}
+
+/// The right and the duty to hold a request that may not pass.
+pub struct Closed<'g> {
+    state: MutexGuard<'g, State>,
+    is_first: bool,
+}
+
+impl Closed<'_> {
+    pub fn hold(mut self, request: Held) {
+        let frozen = self.state.frozen.as_mut().expect("the gate is closed");
+        if self.is_first {
+            frozen.first = Some(request);
+        } else {
+            frozen.later.push(request);
+        }
+    }
+}
+
+impl Gate {
+    pub fn with_trace<T>(&self, access: impl FnOnce(&mut Trace) -> T) -> T {
+        access(&mut self.0.lock().trace)
+    }
+
+    pub fn arm(&self, points: &[Point]) {
+        self.0.lock().armed = points.to_vec();
+    }
+
+    /// Records one side of an operation, and returns whether it may pass. An operation without a name is not a point.
+    pub fn pass(&self, side: Side, operation: Option<&Operation>) -> Result<(), Closed<'_>> {
+        let mut state = self.0.lock();
+        let mut is_first = false;
+        if let Some(operation) = operation {
+            state.trace.record(side, operation);
+            let point = (state.armed.iter()).find(|point| operation.is_at(side, point));
+            if let (Some(point), None) = (point.cloned(), &state.frozen) {
+                let (gate, since) = (self.clone(), Instant::now());
+                state.frozen = Some(Frozen {
+                    point,
+                    operation: operation.to_string(),
+                    since,
+                    first: None,
+                    later: Vec::new(),
+                });
+                is_first = true;
+                thread::spawn(move || gate.watch(since));
+            }
+        }
+        if state.frozen.is_some() {
+            return Err(Closed { state, is_first });
+        }
+        Ok(())
+    }
+
+    pub fn frozen(&self) -> Option<Freeze> {
+        let state = self.0.lock();
+        state.frozen.as_ref().map(|frozen| Freeze {
+            point: frozen.point.clone(),
+            operation: frozen.operation.clone(),
+            recent_operations: state.trace.recent(),
+            elapsed: frozen.since.elapsed(),
+        })
+    }
+
+    /// Disarms all points and applies the action. Returns whether it has failed or delayed a request.
+    pub fn act(&self, action: PointAction) -> bool {
+        let mut state = self.0.lock();
+        state.armed.clear();
+        state.expects_crash = action == PointAction::Crash;
+        let Some(frozen) = (state.frozen).take_if(|_| action != PointAction::Crash) else {
+            return false;
+        };
+        drop(state);
+        let is_hit = frozen.first.is_some() && action != PointAction::Resume;
+        if let Some(first) = frozen.first {
+            match action {
+                PointAction::IoError => (first.finish)(Outcome::Fail(libc::EIO)),
+                PointAction::NoSpace => (first.finish)(Outcome::Fail(libc::ENOSPC)),
+                PointAction::Delay(delay) => drop(thread::spawn(move || first.resume_after(delay))),
+                PointAction::Resume | PointAction::Crash => first.resume(),
+            }
+        }
+        frozen.later.into_iter().for_each(Held::resume);
+        is_hit
+    }
+
+    /// Abandons the requests of callers that can no longer run, for as long as the freeze that began at `since` lasts.
+    fn watch(&self, since: Instant) {
+        loop {
+            thread::sleep(WATCH_INTERVAL);
+            let mut state = self.0.lock();
+            let signals: &[i32] = if state.expects_crash {
+                &[libc::SIGKILL, libc::SIGSTOP]
+            } else {
+                &[libc::SIGKILL]
+            };
+            let Some(frozen) = (state.frozen.as_mut()).filter(|frozen| frozen.since == since)
+            else {
+                return;
+            };
+            let is_doomed = |request: &mut Held| has_signal_pending(request.caller, signals);
+            let mut doomed = Vec::from_iter(frozen.first.take_if(is_doomed));
+            doomed.extend(frozen.later.extract_if(.., is_doomed));
+            drop(state);
+            for request in doomed {
+                (request.finish)(Outcome::Abandon);
+            }
+        }
+    }
+}
+
+impl Held {
+    fn is_killed(&self) -> bool {
+        has_signal_pending(self.caller, &[libc::SIGKILL])
+    }
+
+    fn resume(self) {
+        let outcome = if self.is_killed() {
+            Outcome::Abandon
+        } else {
+            Outcome::Run
+        };
+        (self.finish)(outcome);
+    }
+
+    fn resume_after(self, delay: Duration) {
+        let start = Instant::now();
+        while start.elapsed() < delay && !self.is_killed() {
+            thread::sleep(WATCH_INTERVAL);
+        }
+        self.resume();
+    }
+}

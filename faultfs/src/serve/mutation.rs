@@ -1,0 +1,130 @@
+//! Names each request that changes the disk, and takes it through the gate of the crash points.
+
+use super::{Served, Server};
+use crate::PROBE_PREFIX;
+use crate::points::gate::{Held, Outcome};
+use crate::points::trace::{Label, Operation};
+use crate::points::{OperationKind, Side};
+use fuser::{FileHandle, INodeNo, Request};
+use nix::libc;
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+
+/// A file as a request refers to it.
+#[derive(Clone, Copy)]
+pub enum Subject<'a> {
+    File(INodeNo),
+    Entry(INodeNo, &'a OsStr),
+}
+
+/// A request that changes the disk.
+pub struct Mutation<'a> {
+    /// Absent if the file has no name, or is not the store's.
+    operation: Option<Operation>,
+    caller: u32,
+    /// The bytes of a write. They are copied only if the request is held.
+    data: &'a [u8],
+    /// The file of a sync, whose dirty data are dropped if the sync fails.
+    synced: Option<FileHandle>,
+}
+
+impl Served {
+    fn relative_path(&self, subject: Subject<'_>) -> Option<PathBuf> {
+        let path = match subject {
+            Subject::File(file) => self.tree.lock().path(file.0)?,
+            Subject::Entry(directory, name) => self.tree.lock().path(directory.0)?.join(name),
+        };
+        let is_probe = (path.as_os_str().as_bytes()).starts_with(PROBE_PREFIX.as_bytes());
+        (!is_probe).then_some(path)
+    }
+
+    pub(super) fn operation(
+        &self,
+        kind: OperationKind,
+        subjects: &[Subject<'_>],
+    ) -> Option<Operation> {
+        let label = if let [file @ Subject::File(number)] = *subjects {
+            (self.gate).with_trace(|trace| trace.label(number.0, || self.relative_path(file)))?
+        } else {
+            let paths = subjects.iter().map(|subject| self.relative_path(*subject));
+            Label::new(&paths.collect::<Option<Vec<_>>>()?)
+        };
+        Some(Operation { kind, label })
+    }
+}
+
+impl<'a> Mutation<'a> {
+    pub fn new(
+        server: &Server,
+        request: &Request,
+        kind: OperationKind,
+        subjects: &[Subject<'_>],
+    ) -> Self {
+        Self {
+            operation: server.0.operation(kind, subjects),
+            caller: request.pid(),
+            data: &[],
+            synced: None,
+        }
+    }
+
+    pub fn with_data(self, data: &'a [u8]) -> Self {
+        Self { data, ..self }
+    }
+
+    pub fn syncing(self, file: FileHandle) -> Self {
+        let synced = Some(file);
+        Self { synced, ..self }
+    }
+}
+
+impl Server {
+    /// Calls `apply` with the mutation's data, and `reply` with the result. A frozen disk postpones either.
+    pub(super) fn mutate<T: Send + 'static>(
+        &self,
+        mutation: Mutation<'_>,
+        apply: impl FnOnce(&Served, &[u8]) -> io::Result<T> + Send + 'static,
+        reply: impl FnOnce(&Server, io::Result<T>) + Send + 'static,
+    ) {
+        let Mutation {
+            operation,
+            caller,
+            data,
+            synced,
+        } = mutation;
+        let Err(closed) = self.0.gate.pass(Side::Before, operation.as_ref()) else {
+            return self.complete(operation, caller, apply(&self.0, data), reply);
+        };
+        let (server, data) = (self.clone(), data.to_vec());
+        let finish = Box::new(move |outcome| match outcome {
+            Outcome::Run => server.complete(operation, caller, apply(&server.0, &data), reply),
+            Outcome::Fail(errno) => {
+                if let Some(file) = synced {
+                    server.0.fail_sync(file, caller);
+                }
+                reply(&server, Err(io::Error::from_raw_os_error(errno)));
+            }
+            Outcome::Abandon => reply(&server, Err(io::Error::from_raw_os_error(libc::EIO))),
+        });
+        closed.hold(Held { caller, finish });
+    }
+
+    fn complete<T: Send + 'static>(
+        &self,
+        operation: Option<Operation>,
+        caller: u32,
+        result: io::Result<T>,
+        reply: impl FnOnce(&Server, io::Result<T>) + Send + 'static,
+    ) {
+        let succeeded = operation.as_ref().filter(|_| result.is_ok());
+        let Err(closed) = self.0.gate.pass(Side::After, succeeded) else {
+            return reply(self, result);
+        };
+        // The kernel gets the true result even if the caller is dead, because it updates its caches from the reply.
+        let server = self.clone();
+        let finish = Box::new(move |_| reply(&server, result));
+        closed.hold(Held { caller, finish });
+    }
+}

@@ -1,0 +1,165 @@
+//! Crash points as programs and a controller see them.
+
+use super::disk;
+use faultfs::{Disk, Freeze, PointAction};
+use nix::fcntl::{FallocateFlags, fallocate};
+use nix::libc;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::process::{Child, Command};
+use std::thread;
+use std::time::{Duration, Instant};
+
+fn arm(disk: &Disk, points: &[&str]) {
+    disk.arm(&Vec::from_iter(
+        points.iter().map(|name| name.parse().unwrap()),
+    ));
+}
+
+fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        if let Some(value) = condition() {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "the condition never held");
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+fn await_freeze(disk: &Disk) -> Freeze {
+    until(|| disk.frozen())
+}
+
+/// Waits until a request has arrived at a point.
+fn await_request(disk: &Disk, point: &str) {
+    until(|| disk.points().remove(&point.parse().unwrap()));
+}
+
+/// Starts a shell script, which gets the disk's root as `$0`.
+fn script(root: &Path, text: &str) -> Child {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", text]).arg(root).spawn().unwrap()
+}
+
+#[test]
+fn every_operation_that_changes_the_disk_is_a_point() {
+    let Some((folder, disk)) = disk(|_| {}) else {
+        return;
+    };
+    let path = |name: &str| folder.path().join(name);
+    fs::create_dir(path("snap")).unwrap();
+    let mut file = File::create(path("snap/17.tmp")).unwrap();
+    fallocate(&file, FallocateFlags::empty(), 0, 10).unwrap();
+    file.write_all(&vec![1; 3 << 20]).unwrap();
+    file.set_len(5).unwrap();
+    fs::rename(path("snap/17.tmp"), path("snap/17.db")).unwrap();
+    file.sync_all().unwrap();
+    fs::hard_link(path("snap/17.db"), path("current")).unwrap();
+    fs::remove_file(path("snap/17.db")).unwrap();
+    fs::remove_dir(path("snap")).unwrap();
+    File::open(path("")).unwrap().sync_all().unwrap();
+    disk.probe().unwrap();
+
+    let operations = [
+        "mkdir snap",
+        "create snap/*.tmp",
+        "fallocate snap/*.tmp",
+        "write snap/*.tmp",
+        "truncate snap/*.tmp",
+        "rename snap/*.tmp -> snap/*.db",
+        "sync snap/*.db",
+        "link snap/*.db -> current",
+        "unlink snap/*.db",
+        "rmdir snap",
+        "sync-dir .",
+    ];
+    let sides = |operation| ["before", "after"].map(|side| format!("{side} {operation}"));
+    let mut expected = Vec::from_iter(operations.into_iter().flat_map(sides));
+    let mut seen = Vec::from_iter(disk.points().into_keys().map(String::from));
+    expected.sort();
+    seen.sort();
+    assert_eq!(seen, expected);
+}
+
+#[test]
+fn a_caller_that_is_killed_at_a_point_dies_there_and_no_later_operation_arrives() {
+    for (side, exists) in [("before", false), ("after", true)] {
+        let prepare = |root: &Path| fs::create_dir(root.join("other")).unwrap();
+        let Some((folder, disk)) = disk(prepare) else {
+            return;
+        };
+        let root = folder.path();
+        // The kernel locks a directory while it creates a file there, which would block the lookup.
+        assert!(root.join("other").exists());
+        arm(
+            &disk,
+            &["after rmdir never", &format!("{side} create log*")],
+        );
+        let mut first = script(root, ": >$0/one; : >$0/log7; : >$0/two");
+        let freeze = await_freeze(&disk);
+        assert_eq!(freeze.operation, "create log7");
+        assert_eq!(freeze.recent_operations[0], "create one");
+        let mut second = script(root, ": >$0/other/late");
+        await_request(&disk, "before create other/late");
+
+        disk.act(PointAction::Crash);
+        for process in [&mut first, &mut second] {
+            process.kill().unwrap();
+            process.wait().unwrap();
+        }
+        disk.act(PointAction::Resume);
+        assert_eq!(root.join("log7").exists(), exists);
+        assert!(!root.join("two").exists() && !root.join("other/late").exists());
+    }
+}
+
+#[test]
+fn an_action_hits_only_the_operation_at_the_point() {
+    for (action, errno) in [
+        (PointAction::Resume, None),
+        (PointAction::Delay(Duration::from_millis(10)), None),
+        (PointAction::IoError, Some(libc::EIO)),
+        (PointAction::NoSpace, Some(libc::ENOSPC)),
+    ] {
+        let Some((folder, disk)) = disk(|root| fs::write(root.join("old"), "text").unwrap()) else {
+            return;
+        };
+        let (old, log) = (folder.path().join("old"), folder.path().join("log"));
+        let mut file = File::create(&log).unwrap();
+        arm(&disk, &["before unlink old"]);
+        thread::scope(|scope| {
+            let unlink = scope.spawn(|| fs::remove_file(&old));
+            await_freeze(&disk);
+            let write = scope.spawn(|| file.write_all(b"held"));
+            await_request(&disk, "before write log");
+            disk.act(action);
+            write.join().unwrap().unwrap();
+            let error = unlink.join().unwrap().err();
+            assert_eq!(error.and_then(|error| error.raw_os_error()), errno);
+        });
+        assert_eq!(fs::read(&log).unwrap(), b"held");
+        assert_eq!(fs::remove_file(&old).is_ok(), errno.is_some());
+    }
+}
+
+#[test]
+fn a_sync_that_fails_at_a_point_drops_its_data() {
+    let Some((folder, disk)) = disk(|_| {}) else {
+        return;
+    };
+    let path = folder.path().join("log");
+    let mut file = File::create(&path).unwrap();
+    file.write_all(b"text").unwrap();
+    arm(&disk, &["before sync log"]);
+    thread::scope(|scope| {
+        let sync = scope.spawn(|| file.sync_all());
+        await_freeze(&disk);
+        disk.act(PointAction::IoError);
+        sync.join().unwrap().unwrap_err();
+    });
+    file.sync_all().unwrap();
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(&path).unwrap(), [0; 4]);
+}

@@ -1,0 +1,67 @@
+//! Crash points in a run: whether its schedule can have them, and the file that lists those that its disks have passed.
+
+use super::prepare::Prepared;
+use crate::exit::{Failure, Result};
+use crate::spec::Spec;
+use nemesis::Surroundings;
+use results::Folder;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use testbed::NodeId;
+use testbed::disk::Point;
+
+const FILE: &str = "crash-points.jsonl";
+
+/// One line of the file.
+#[derive(Serialize)]
+struct Line {
+    point: Point,
+    counts: BTreeMap<NodeId, u64>,
+}
+
+/// Returns whether a fault waits for a crash point, which needs faulty disks.
+pub fn are_scheduled(spec: &Spec) -> bool {
+    let mut faults = spec.schedule.iter();
+    faults.any(|fault| fault.details.when_file().is_some())
+}
+
+/// Refuses crash points in an environment without faulty disks.
+pub fn check(spec: &Spec, surroundings: &Surroundings) -> Result<()> {
+    match &surroundings.no_disks {
+        Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
+            "schedule: `when.file` needs faulty disks: {why}"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Writes the points of a run on faulty disks to its directory. The verdict does not depend on them, so errors are only logged.
+pub async fn keep(prepared: &Prepared, folder: &Folder) {
+    let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
+    for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
+        let Some(disk) = node.disk() else { continue };
+        match tokio::task::spawn_blocking(move || disk.points()).await {
+            Ok(Ok(passed)) => {
+                for (point, count) in passed {
+                    let counts = points.entry(point).or_default();
+                    counts.insert(node.id().clone(), count);
+                }
+            }
+            error => tracing::warn!(node = %node.id(), ?error, "cannot list the crash points"),
+        }
+    }
+    if !points.is_empty()
+        && let Err(error) = write(points, folder)
+    {
+        tracing::warn!(%error, "cannot write {FILE}");
+    }
+}
+
+fn write(points: BTreeMap<Point, BTreeMap<NodeId, u64>>, folder: &Folder) -> std::io::Result<()> {
+    let mut text = Vec::new();
+    for (point, counts) in points {
+        serde_json::to_writer(&mut text, &Line { point, counts })?;
+        text.push(b'\n');
+    }
+    std::fs::write(folder.path().join(FILE), text)
+}

@@ -1,0 +1,159 @@
+//! Faults that hit at a file operation: `when: {file: ...}` in a schedule.
+//!
+//! The runner arms the point with a [`trap::Trap`] and waits until a disk freezes there. The fault is then injected as
+//! usual, and the runner resumes the disk. Proof: that of the fault's kind, the point, and the last file operations.
+
+pub(crate) mod trap;
+
+use crate::disks::{self, DiskTrouble};
+use crate::{
+    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View, When, disk_slow,
+};
+use async_trait::async_trait;
+use serde_json::{Value, json};
+use std::time::Duration;
+use testbed::NodeId;
+use testbed::disk::{Point, PointAction};
+
+/// Key in a fault's records for the node that reached the point.
+pub(crate) const REACHED_BY: &str = "reached_by";
+
+impl PlannedFault {
+    /// Returns the crash point at which the fault hits, if it names a valid one.
+    pub(crate) fn crash_point(&self) -> Option<Point> {
+        self.details.when_file()?.parse().ok()
+    }
+
+    /// Returns what the fault does to the operation at a crash point, or `None` if its kind cannot hit at one.
+    pub(crate) fn point_action(&self) -> Option<PointAction> {
+        match self.kind {
+            Kind::Kill | Kind::PowerLoss => Some(PointAction::Crash),
+            Kind::DiskError => Some(PointAction::IoError),
+            Kind::DiskFull => Some(PointAction::NoSpace),
+            Kind::DiskSlow => Some(PointAction::Delay(disk_slow::delay(self))),
+            _ => None,
+        }
+    }
+
+    /// Returns why the fault cannot hit at the crash point with this name.
+    pub(crate) fn why_not_at(&self, name: &str, when: &When) -> Option<String> {
+        let point: Point = match name.parse() {
+            Ok(point) => point,
+            Err(error) => return Some(format!("when.file: {error}")),
+        };
+        let timeout_only = When {
+            within_ms: when.within_ms,
+            ..When::default()
+        };
+        let problem = match self.point_action() {
+            None => "is for kill, power-loss, disk-error, disk-full and disk-slow",
+            Some(PointAction::IoError | PointAction::NoSpace) if !point.is_before() => {
+                "must start with `before`, because an operation that has happened cannot fail"
+            }
+            _ if self.target.helper().is_some() => "cannot be used with a helper as the target",
+            _ if *when != timeout_only => "can only be combined with `within_ms`",
+            _ => return when.wrong_timeout(),
+        };
+        Some(format!("`when.file` {problem}"))
+    }
+}
+
+/// Injects a fault into nodes of which one is frozen at a crash point.
+pub(crate) struct AtPoint {
+    fault: Box<dyn Nemesis>,
+    action: PointAction,
+}
+
+impl AtPoint {
+    /// Returns the nemesis of a fault that names a crash point.
+    pub fn create(fault: &PlannedFault) -> Option<Box<dyn Nemesis>> {
+        let action = fault.crash_point().and(fault.point_action())?;
+        let fault = if action == PointAction::Crash {
+            (fault.kind.definition().create)(fault)
+        } else {
+            DiskTrouble::at_point(fault.kind, action)
+        };
+        Some(Box::new(Self { fault, action }))
+    }
+}
+
+#[async_trait]
+impl Nemesis for AtPoint {
+    fn kind(&self) -> Kind {
+        self.fault.kind()
+    }
+
+    fn limit(&self) -> Duration {
+        self.fault.limit()
+    }
+
+    fn waits(&self) -> u32 {
+        self.fault.waits()
+    }
+
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+        self.fault.aim(fault, view, stream)
+    }
+
+    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+        let reached_by = aim.shape.get(REACHED_BY).and_then(Value::as_str);
+        let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
+        let node = NodeId::new(reached_by.ok_or_else(not_frozen)?);
+        let freeze = disks::order(&disks::of(ctx, &node)?, |disk| disk.frozen()).await??;
+        let freeze = freeze.ok_or_else(not_frozen)?;
+        if self.action == PointAction::Crash {
+            for node in &aim.nodes {
+                disks::act(ctx, node, PointAction::Crash).await?;
+            }
+        }
+        let mut effect = self.fault.inject(ctx, aim).await?;
+        effect.proof.extend(crate::proof_of([
+            ("point", json!(freeze.point)),
+            (REACHED_BY, json!(node)),
+            ("operation", json!(freeze.operation)),
+            ("last_operations", json!(freeze.recent_operations)),
+        ]));
+        Ok(effect)
+    }
+
+    async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
+        self.fault.heal(ctx).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Plan, PlannedFault};
+    use serde_json::{Value, json};
+    use std::time::Duration;
+
+    fn plan(kind: &str, when: Value) -> Plan {
+        let fault = json!({"kind": kind, "target": "matched", "start_ms": 0, "duration_ms": 1, "when": when});
+        let fault: PlannedFault = serde_json::from_value(fault).unwrap();
+        Plan::of(1, 3, Duration::from_secs(9), &[fault])
+    }
+
+    #[test]
+    fn a_crash_point_survives_serialization_and_is_not_an_unknown_field() {
+        let when = json!({"file": "after sync wal/*", "within_ms": 5});
+        let mut plan = plan("kill", when.clone());
+        plan.check().unwrap();
+        assert_eq!(plan.normalize(), [""; 0]);
+        assert_eq!(json!(plan)["faults"][0]["when"], when);
+    }
+
+    #[test]
+    fn a_fault_that_cannot_hit_at_its_point_is_refused() {
+        let file = "after sync log";
+        for (kind, when, reason) in [
+            ("pause", json!({"file": file}), "is for kill"),
+            ("disk-full", json!({"file": file}), "start with `before`"),
+            ("kill", json!({"file": "sync log"}), "not a crash point"),
+            ("kill", json!({"file": file, "behind": 5}), "combined"),
+            ("kill", json!({"file": file, "within_ms": 0}), "outside"),
+        ] {
+            let refusal = plan(kind, when).check().unwrap_err().to_string();
+            assert!(refusal.contains(reason), "{refusal}");
+        }
+    }
+}

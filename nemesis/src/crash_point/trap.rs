@@ -1,0 +1,103 @@
+//! Arms a crash point on several disks, and finds the one that freezes first.
+
+use crate::{Context, Result, disks};
+use futures::future::try_join_all;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use testbed::NodeId;
+use testbed::disk::{Point, PointAction};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// Number of points that are suggested when the armed one was not reached.
+const SUGGESTIONS: usize = 5;
+
+/// A crash point, and the nodes on which it is armed.
+pub(crate) struct Trap<'c> {
+    ctx: &'c Context,
+    pub point: Point,
+    armed: Vec<NodeId>,
+}
+
+impl<'c> Trap<'c> {
+    pub fn new(ctx: &'c Context, point: Point) -> Self {
+        let armed = Vec::new();
+        Self { ctx, point, armed }
+    }
+
+    /// Arms the point on exactly these nodes. Other disks resume if they are frozen.
+    pub async fn arm_only(&mut self, nodes: &[NodeId]) -> Result<()> {
+        let mut result = Ok(());
+        for node in self.armed.extract_if(.., |node| !nodes.contains(node)) {
+            // One unreachable disk must not leave the others frozen.
+            result = result.and(disks::act(self.ctx, &node, PointAction::Resume).await);
+        }
+        for node in nodes {
+            if !self.armed.contains(node) {
+                let (disk, points) = (disks::of(self.ctx, node)?, [self.point.clone()]);
+                self.armed.push(node.clone());
+                disks::order(&disk, move |disk| disk.arm(&points)).await??;
+            }
+        }
+        result
+    }
+
+    /// Returns the node that has been frozen longest, if any is.
+    pub async fn first_frozen(&self) -> Result<Option<NodeId>> {
+        let queries = self.armed.iter().map(|node| async move {
+            let freeze = disks::order(&disks::of(self.ctx, node)?, |disk| disk.frozen()).await??;
+            Ok::<_, crate::Error>(freeze.map(|freeze| (freeze.elapsed, node)))
+        });
+        let frozen = try_join_all(queries).await?.into_iter().flatten();
+        Ok(frozen.max().map(|(_, node)| node.clone()))
+    }
+
+    /// Waits until a disk is frozen, and returns its node. Cancelling this has no effect on the disks.
+    pub async fn sprung(&self) -> Result<NodeId> {
+        loop {
+            if let Some(node) = self.first_frozen().await? {
+                return Ok(node);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Explains that the point was not reached, and lists the most similar ones that any disk has passed.
+    pub async fn explain_miss(&self, within: Duration) -> Result<String> {
+        let mut seen: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for node in self.ctx.node_ids() {
+            let disk = disks::of(self.ctx, &node)?;
+            for (point, count) in disks::order(&disk, |disk| disk.points()).await?? {
+                let counts = seen.entry(point.to_string()).or_default();
+                counts.push(format!("{node}: {count}"));
+            }
+        }
+        let wanted = self.point.to_string();
+        let mut seen = Vec::from_iter(seen);
+        seen.sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&wanted, name)));
+        let similar = seen.iter().take(SUGGESTIONS);
+        let similar = similar.map(|(name, counts)| format!("`{name}` ({})", counts.join(", ")));
+        let hint = if seen.is_empty() {
+            "No file operation was seen at all: keep the store's data in {data}".to_owned()
+        } else {
+            let similar = Vec::from_iter(similar).join(", ");
+            format!("Most similar points since the servers first started: {similar}")
+        };
+        let nodes = match Vec::from_iter(self.armed.iter().map(NodeId::as_str)).join(", ") {
+            none if none.is_empty() => "any node (none has the target's role)".to_owned(),
+            nodes => nodes,
+        };
+        Ok(format!(
+            "the crash point `{wanted}` was not reached on {nodes} within {within:?}. {hint}"
+        ))
+    }
+}
+
+/// Returns the share of the words in two names that occur in both.
+fn similarity_percent(one: &str, other: &str) -> usize {
+    let [one, other] = [one, other].map(|name| {
+        let words = name.split(|letter: char| !letter.is_alphanumeric());
+        BTreeSet::from_iter(words.filter(|word| !word.is_empty()))
+    });
+    100 * one.intersection(&other).count() / one.union(&other).count().max(1)
+}
