@@ -3,14 +3,15 @@
 //!
 //! The file system is mounted over the folder that it serves, so every file is where it was before, and stays there
 //! afterwards. Writes go to the folder's files at once. What a loss of power would take is the content since the last sync
-//! or writeback of each file, and what a failed sync has dropped; names (files that were made, renamed and removed, and the
-//! length of those that were cut) are taken for durable at once.
+//! or writeback of each file, and what a failed sync has dropped. Name operations (creating, renaming, removing and
+//! truncating files) are durable at once, unless [`Disk::set_filesystem`] lets a power loss undo them.
 //!
 //! | module | what it is |
 //! |---|---|
 //! | `serve` | what is done to files, and the kernel's `requests` for it |
 //! | `tree` | which file is meant |
 //! | `unsynced` | what would be lost of a file; the model of writeback and of failed syncs |
+//! | `names` | which name operations would be lost, and undoing them |
 //! | `points` | crash points: their names, their counts, and freezing the disk at one |
 //! | `process` | which process received an error, and whether it has exited |
 //! | `reserved` | space that `fallocate` has reserved |
@@ -22,6 +23,7 @@
 
 mod activity;
 mod corrupt;
+mod names;
 mod points;
 mod process;
 mod reserved;
@@ -31,6 +33,7 @@ mod unsynced;
 
 pub use activity::Activity;
 pub use corrupt::Flip;
+pub use names::Filesystem;
 pub use points::gate::{Freeze, PointAction};
 pub use points::{ParsePointError, Point};
 pub use unsynced::Tear;
@@ -81,6 +84,7 @@ pub struct Disk {
     served: Arc<Served>,
     session: BackgroundSession,
     turned: parking_lot::Mutex<corrupt::Turned>,
+    lost_operations: parking_lot::Mutex<Vec<String>>,
 }
 
 /// Why no such disk can be had here, if none can.
@@ -114,6 +118,7 @@ impl Disk {
             served,
             session,
             turned: Default::default(),
+            lost_operations: Default::default(),
         })
     }
 
@@ -137,6 +142,21 @@ impl Disk {
         // This also makes the kernel hand over changes to mapped memory.
         self.forget_cached();
         self.served.finish_setup();
+    }
+
+    /// Lets power losses undo name operations from now on. Earlier ones are durable. `seed` decides how many survive.
+    pub fn set_filesystem(&self, filesystem: Filesystem, seed: u64) {
+        self.served.set_filesystem(filesystem, seed);
+    }
+
+    /// Makes all name operations so far durable.
+    pub fn write_back_names(&self) {
+        self.served.with_journal(names::Journal::write_back);
+    }
+
+    /// Returns the name operations that the last power loss has undone, oldest first.
+    pub fn lost_operations(&self) -> Vec<String> {
+        self.lost_operations.lock().clone()
     }
 
     /// Returns how much data has been written through the disk.
@@ -205,12 +225,24 @@ impl Disk {
     fn lose(&self, tear: Option<Tear>) -> Result<(u64, u64), Error> {
         self.served.ignore_writes(true);
         self.forget_cached();
-        let changed = self.served.dirty_paths();
+        let changed = self.served.dirty_files();
         let lost = self.served.lose_unsynced(tear);
+        let lost = lost.and_then(|bytes| self.lose_names().map(|()| bytes));
         self.forget_cached();
-        self.refresh_lengths(&changed);
+        self.refresh_lengths(&self.served.paths(&changed));
         self.served.ignore_writes(false);
         lost.map_err(|source| self.wrong("lose what was not synced", source))
+    }
+
+    fn lose_names(&self) -> io::Result<()> {
+        let (operations, entries) = self.served.lose_names()?;
+        *self.lost_operations.lock() = operations;
+        let kernel = self.session.notifier();
+        for (directory, name) in entries {
+            // It may not have the entry in its cache.
+            let _ = kernel.inval_entry(INodeNo(directory), &name);
+        }
+        Ok(())
     }
 
     /// Makes the kernel adopt the current lengths of these files. Otherwise a program that survives the power loss would

@@ -1,19 +1,19 @@
 //! What programs do on the disk, done to the folder's own files, with the trouble that the disk has.
 
 mod mutation;
+mod names;
 mod requests;
 
 pub use requests::Server;
 
 use crate::activity::{Activity, Role};
+use crate::names::Journal;
 use crate::points::gate::{Gate, PointAction};
 use crate::process::Process;
 use crate::tree::{Content, FileState, Tree};
 use crate::{Tear, Trouble, WRITEBACK_DELAY};
-use fuser::{
-    FileAttr, FileHandle, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, RenameFlags, TimeOrNow,
-};
-use nix::fcntl::{AT_FDCWD, FallocateFlags, RenameFlags as Flags, fallocate, renameat2};
+use fuser::{FileAttr, FileHandle, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, TimeOrNow};
+use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::HashMap;
@@ -47,6 +47,10 @@ pub struct Served {
     activity: Mutex<Activity>,
     /// Its lock is taken before `tree`.
     pub gate: Gate,
+    /// Absent if names are durable at once. Only `writeback_delay` is locked while this is.
+    journal: Mutex<Option<Journal>>,
+    /// Sequence number of the next name operation in the journal.
+    next_sequence: AtomicU64,
 }
 
 /// A path that leads to the same file for as long as this is kept.
@@ -94,6 +98,8 @@ impl Served {
             writeback_delay: Mutex::new(WRITEBACK_DELAY),
             activity: Mutex::default(),
             gate: Gate::default(),
+            journal: Mutex::default(),
+            next_sequence: AtomicU64::new(0),
         })
     }
 
@@ -163,15 +169,19 @@ impl Served {
         state
     }
 
-    /// Returns the paths, relative to the root, of the files that have unsynced changes.
-    pub fn dirty_paths(&self) -> Vec<PathBuf> {
+    /// Returns the numbers of the files that have unsynced changes.
+    pub fn dirty_files(&self) -> Vec<u64> {
         let dirty = self.files().into_iter().filter(|number| {
             let content = self.tree.lock().content(*number);
             content.is_some_and(|content| !self.state(&content).unsynced.is_synced())
         });
-        dirty
-            .filter_map(|number| self.tree.lock().path(number))
-            .collect()
+        dirty.collect()
+    }
+
+    /// Returns the paths, relative to the root, of those of these files that have a name.
+    pub fn paths(&self, numbers: &[u64]) -> Vec<PathBuf> {
+        let tree = self.tree.lock();
+        Vec::from_iter(numbers.iter().filter_map(|number| tree.path(*number)))
     }
 
     /// Bytes that were lost, and that survived.
@@ -305,7 +315,9 @@ impl Served {
         if (found.uid(), found.gid()) != (owner.uid, owner.gid) {
             lchown(&path, Some(owner.uid), Some(owner.gid))?;
         }
-        Ok((self.look(folder, name)?, made))
+        let found = self.look(folder, name)?;
+        self.record_creation((folder, name), &found);
+        Ok((found, made))
     }
 
     fn create(
@@ -384,8 +396,14 @@ impl Served {
             self.room()?;
         }
         self.record_write(open.number, &mut state, data);
+        self.note_change(&mut state);
         state.unsynced.before_write(file, offset, bytes)?;
         file.write_all_at(data, offset)
+    }
+
+    /// Notes which name operations precede a change of a file's content or length.
+    fn note_change(&self, state: &mut FileState) {
+        state.written_at = self.next_sequence.load(Ordering::Relaxed);
     }
 
     fn record_write(&self, number: u64, state: &mut FileState, data: &[u8]) {
@@ -416,11 +434,18 @@ impl Served {
             }
         })?;
         state.unsynced.sync_succeeded(|| Process::of_thread(caller));
+        self.with_journal(|journal| journal.file_synced(open.number, state.written_at));
         drop(state);
         match data_only {
             true => file.sync_data()?,
             false => file.sync_all()?,
         }
+        Ok(longer)
+    }
+
+    fn sync_directory(&self, directory: INodeNo) -> io::Result<Duration> {
+        let longer = self.access()?;
+        self.with_journal(|journal| journal.directory_synced(directory.0));
         Ok(longer)
     }
 
@@ -433,17 +458,19 @@ impl Served {
     }
 
     fn resize(&self, number: u64, handle: Option<FileHandle>, bytes: u64) -> io::Result<()> {
-        let OpenFile { file, content, .. } = &*match handle {
+        let open = match handle {
             Some(handle) => self.handle(handle)?,
             None => self.opened(number, writable(self.path(number)?)?)?,
         };
-        let mut state = self.state(content);
+        let (file, mut state) = (&open.file, self.state(&open.content));
         let len = file.metadata()?.len();
         if bytes <= len {
             state.reserved.truncate(bytes);
         } else if !state.reserved.covers(len..bytes) {
             self.room()?;
         }
+        self.record_truncation(&open, &mut state, bytes);
+        self.note_change(&mut state);
         state.unsynced.before_resize(file, bytes)?;
         file.set_len(bytes)
     }
@@ -459,6 +486,7 @@ impl Served {
         if !state.reserved.covers(offset..offset + bytes) {
             self.room()?;
         }
+        self.note_change(&mut state);
         state.unsynced.before_write(file, offset, 0)?;
         fallocate(file, mode, offset as i64, bytes as i64)?;
         state.reserved.add(offset..offset + bytes);
@@ -482,45 +510,6 @@ impl Served {
             entries.push((number, kind, name));
         }
         Ok(self.keep(&self.listings, entries))
-    }
-
-    fn rename(
-        &self,
-        from: (INodeNo, &OsStr),
-        to: (INodeNo, &OsStr),
-        flags: RenameFlags,
-    ) -> io::Result<()> {
-        let _alone = self.names.write();
-        let (from, to) = ((from.0.0, from.1), (to.0.0, to.1));
-        let (old, new) = (
-            self.locate(from.0)?.join(from.1),
-            self.locate(to.0)?.join(to.1),
-        );
-        let mut tree = self.tree.lock();
-        match flags.is_empty() {
-            true => fs::rename(old, new)?,
-            false => {
-                let flags = Flags::from_bits_truncate(flags.bits());
-                renameat2(AT_FDCWD, &old, AT_FDCWD, &new, flags)?;
-            }
-        }
-        match flags.contains(RenameFlags::RENAME_EXCHANGE) {
-            true => tree.exchanged(from, to),
-            false => tree.renamed(from, to),
-        }
-        Ok(())
-    }
-
-    fn remove(
-        &self,
-        folder: INodeNo,
-        name: &OsStr,
-        remove: impl FnOnce(PathBuf) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let _alone = self.names.write();
-        remove(self.locate(folder.0)?.join(name))?;
-        self.tree.lock().removed(folder.0, name);
-        Ok(())
     }
 
     /// All that can be changed of a file but its content.
@@ -584,6 +573,7 @@ fn options(flags: OpenFlags) -> OpenOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use fuser::RenameFlags;
 
     #[test]
     fn a_file_is_found_while_its_folder_is_renamed_and_looked_up() {

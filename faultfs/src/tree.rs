@@ -22,6 +22,8 @@ pub struct FileState {
     pub reserved: Reserved,
     /// Known from the first write on.
     pub role: Option<Role>,
+    /// Sequence number of the first name operation after the last change of its content.
+    pub written_at: u64,
 }
 
 pub struct Tree {
@@ -94,7 +96,8 @@ impl Tree {
         }
     }
 
-    fn named(&self, (folder, name): (u64, &OsStr)) -> Option<u64> {
+    /// Returns the number of the file with this name, if the kernel has looked it up.
+    pub fn named(&self, (folder, name): (u64, &OsStr)) -> Option<u64> {
         self.names.get(&(folder, name.to_owned())).copied()
     }
 

@@ -23,6 +23,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The changes to one file that have not reached the disk. Locked while the file changes.
@@ -40,6 +42,32 @@ struct Pending {
     since: Instant,
     /// Length of the file on the disk.
     disk_len: u64,
+    /// Set when these changes reach the disk. Shared with the [`Tail`] of each truncation among them.
+    is_written_back: Arc<AtomicBool>,
+}
+
+/// The durable bytes that a truncation removes from a file.
+pub struct Tail {
+    offset: u64,
+    bytes: Vec<u8>,
+    is_written_back: Arc<AtomicBool>,
+}
+
+impl Tail {
+    pub fn size(&self) -> u64 {
+        self.bytes.len() as u64
+    }
+
+    /// Returns whether the file has been written back since, which makes the truncation durable.
+    pub fn is_obsolete(&self) -> bool {
+        self.is_written_back.load(Ordering::Relaxed)
+    }
+
+    /// Undoes the truncation.
+    pub fn restore(&self, file: &File) -> io::Result<()> {
+        file.write_all_at(&self.bytes, self.offset)?;
+        file.set_len(self.offset + self.size())
+    }
 }
 
 /// A range of the file whose current content is not on the disk.
@@ -108,8 +136,8 @@ impl Unsynced {
         Ok(())
     }
 
-    /// To be called before the file gets this length. Making it shorter is a change of the folder, as a removal is, and
-    /// stays; what makes it longer does not.
+    /// To be called before the file gets this length. Making it shorter is a name operation, which stays unless its
+    /// [`Tail`] is restored; what makes it longer does not stay.
     pub fn before_resize(&mut self, file: &File, bytes: u64) -> io::Result<()> {
         let pending = self.pending(file)?;
         pending.disk_len = pending.disk_len.min(bytes);
@@ -118,9 +146,28 @@ impl Unsynced {
         Ok(())
     }
 
+    /// Returns what the disk holds beyond `offset`, if anything. Fails if that is more than `max_bytes`.
+    pub fn tail(&mut self, file: &File, offset: u64, max_bytes: u64) -> io::Result<Option<Tail>> {
+        let pending = self.pending(file)?;
+        let is_written_back = Arc::clone(&pending.is_written_back);
+        let mut current = match pending.disk_len.saturating_sub(offset) {
+            0 => return Ok(None),
+            len if len > max_bytes => return Err(io::ErrorKind::FileTooLarge.into()),
+            len => vec![0; len as usize],
+        };
+        file.read_exact_at(&mut current, offset)?;
+        Ok(Some(Tail {
+            offset,
+            bytes: self.disk_piece(offset, &current),
+            is_written_back,
+        }))
+    }
+
     /// Saves all dirty data, and the file's length.
     pub fn write_back(&mut self) {
-        self.pending = None;
+        if let Some(pending) = self.pending.take() {
+            pending.is_written_back.store(true, Ordering::Relaxed);
+        }
         self.extents
             .retain(|_, extent| extent.state != State::Dirty);
     }
@@ -258,6 +305,7 @@ impl Unsynced {
             None => Pending {
                 since: Instant::now(),
                 disk_len: file.metadata()?.len(),
+                is_written_back: Arc::default(),
             },
         };
         Ok(self.pending.insert(pending))

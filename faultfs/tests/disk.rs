@@ -1,5 +1,9 @@
 //! The disk as programs see it, mounted where nobody else does.
 
+#[path = "disk/model.rs"]
+mod model;
+#[path = "disk/names.rs"]
+mod names;
 #[path = "disk/points.rs"]
 mod points;
 #[path = "../../harness/tests/tools/mod.rs"]

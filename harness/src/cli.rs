@@ -1,34 +1,26 @@
 //! The command line: its commands, each with its flags in a file of its own, and what several share in [`flags`](crate::flags).
 //! These texts are the reference: docs repeat none of them.
 
+mod parser;
+
 use crate::commands::{
     analyze, bench, bisect, check, cluster, compare, completions, convert, doctor, evidence, gc,
     gen_history, heal, list, man, merge, report, serve, shrink, sim, suite, sweep, system, test,
     tune,
 };
 use crate::exit::{self, Result};
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, Subcommand};
 use std::net::SocketAddr;
 
-#[derive(Debug, Parser)]
-#[command(
-    name = "shakedown",
-    version,
-    about = "Breaks a replicated store, judges what its clients saw, measures how it came back",
-    after_long_help = exit::HELP,
-    max_term_width = 100,
-    subcommand_required = true,
-    arg_required_else_help = true
-)]
+#[derive(Debug)]
 pub struct Cli {
-    #[command(subcommand)]
     pub command: Command,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Deploy a cluster, load it, break it, judge it, measure its recovery
-    #[command(after_long_help = exit::HELP)]
+    #[command(after_long_help = exit::HELP, arg = parser::filesystem_flag())]
     Test(Box<test::Test>),
     /// Judge and measure a recorded run again
     #[command(after_long_help = exit::HELP)]

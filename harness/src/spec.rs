@@ -19,6 +19,7 @@ pub(crate) mod paths;
 pub mod repeat;
 mod scalars;
 pub mod stored;
+pub(crate) mod written;
 
 /// Reads the text of a file of settings; an error names the file.
 pub(crate) fn settings(path: &Path) -> Result<String> {
@@ -46,48 +47,40 @@ pub(crate) fn placed(path: &Path, problem: &str) -> Failure {
 
 /// All settings of a run. Absent fields take the default of `shakedown test`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(from = "written::WrittenSpec", into = "written::WrittenSpec")]
 pub struct Spec {
     /// Names the folder below `runs/`.
     pub name: String,
     pub system: String,
-    /// Settings of the system, as documented by `shakedown list`.
+    /// Settings of the system, as documented by `shakedown list`. This also holds [`Spec::filesystem`], which
+    /// [`Spec::system_settings`] leaves out.
     pub settings: BTreeMap<String, Setting>,
     /// `auto`, `netns`, `loopback`, `ssh` or `vagrant`.
     pub env: String,
     /// The file that lists the machines of `ssh`; for `vagrant` the folder with the Vagrantfile.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<PathBuf>,
     pub nodes: usize,
     pub workloads: Vec<String>,
     /// Bytes that are written before the run, under keys that no workload uses.
     pub prefill: Size,
     /// Writes over the keys of the prefill, after it: the state has a history then.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub overwrites: Option<u64>,
     /// Do the upkeep that the system names, before and during the load. Unless given, only a tuning does.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub upkeep: Option<bool>,
     /// Bulk writes while the load goes on, besides those that are judged.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub background: Option<Background>,
     /// The release that the fault `upgrade` changes to: a folder with the server program.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_to: Option<PathBuf>,
     /// Servers don't go back to the old release.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub upgrade_once: bool,
     /// Kinds of fault; empty: nothing is broken.
     pub nemesis: Vec<String>,
     /// How many of the faults that the seed draws are in force at a time, at the most; unless given, one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub overlap: Option<usize>,
     /// Faults at their times, as `--plan --json` prints them: instead of those that the seed would choose
     /// from `nemesis`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<PlannedFault>,
     /// The faults that the seed chooses, and the pauses between them, last so many times as long.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub stretch: Option<u32>,
     /// Length of the main phase.
     pub time: Span,
@@ -96,7 +89,6 @@ pub struct Spec {
     /// Number of history clients.
     pub clients: usize,
     /// Rate and share of reads of single servers; the first rule that applies to a server holds.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub load: Vec<load::LoadRule>,
     /// Limit of one operation.
     pub deadline: Span,
@@ -107,17 +99,14 @@ pub struct Spec {
     /// Time without faults before the final reads.
     pub quiet: Span,
     /// Ask each server for its own copy in the end, where the system allows it.
-    #[serde(skip_serializing_if = "Clone::clone")]
     pub compare_replicas: bool,
     /// Limits of each checker.
     pub check_time: Span,
     pub check_memory: Size,
     /// End the load at the first violation that is found while it goes on.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
     /// Fewer completed operations than this: the run is unknown.
     pub min_ops: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
 }
 
@@ -293,6 +282,7 @@ impl Spec {
     pub fn system_settings(&self) -> BTreeMap<String, String> {
         self.settings
             .iter()
+            .filter(|(key, _)| *key != written::FILESYSTEM)
             .map(|(key, value)| (key.clone(), value.0.clone()))
             .collect()
     }

@@ -139,6 +139,14 @@ pub(crate) async fn order<T: Send + 'static>(
         .map_err(|error| Error::Failed(format!("an order to a disk: {error}")))
 }
 
+/// Makes the removal of a node's data durable, so that no power loss brings them back.
+pub(crate) async fn persist_wipe(ctx: &Context, node: &NodeId) -> Result<()> {
+    if let Some(disk) = ctx.node(node)?.disk() {
+        order(&disk, |disk| disk.write_back_names()).await??;
+    }
+    Ok(())
+}
+
 /// Disarms the crash points of a node's disk, and applies the action if it is frozen.
 pub(crate) async fn act(ctx: &Context, node: &NodeId, action: PointAction) -> Result<()> {
     Ok(order(&of(ctx, node)?, move |disk| disk.act(action)).await??)

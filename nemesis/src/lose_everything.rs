@@ -64,6 +64,7 @@ impl Nemesis for LoseEverything {
             let bytes = node.bytes(&folder).await.unwrap_or(0);
             self.lost.push(id.clone());
             node.remove_folder(&folder).await?;
+            crate::disks::persist_wipe(ctx, id).await?;
             let left = node.bytes(&folder).await.unwrap_or(0);
             if left > 0 {
                 return Err(Error::NoEffect(format!("{id} still has {left} bytes")));

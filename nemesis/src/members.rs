@@ -136,6 +136,7 @@ impl Nemesis for Members {
             out.wiped = true;
             out.snapshots = Mutex::new(SnapshotCounter::new(&ServerStatus::default()));
             ctx.servers()?.wipe(&node).await?;
+            crate::disks::persist_wipe(ctx, &node).await?;
             proof.insert("data".into(), json!("removed"));
             proof.insert("log_reaches_back_to".into(), json!(status.first_index));
         }

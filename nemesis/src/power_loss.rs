@@ -2,7 +2,8 @@
 //!
 //! A kill alone loses nothing that the kernel already holds. So either the system was set up to lose what it did not sync,
 //! or its nodes have disks that do. What that means for the data is not seen here but by the checkers. Proof: as of a kill,
-//! of every node, and how much its disk lost; `disks::usage` checks that the disks hold the store's data at all.
+//! of every node, how much its disk lost, and which name operations;
+//! `disks::usage` checks that the disks hold the store's data at all.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
 use crate::kill::{self, Kill};
@@ -14,10 +15,13 @@ use crate::{
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::{join, try_join_all};
+use std::sync::Arc;
 use testbed::NodeId;
-use testbed::disk::Tear;
+use testbed::disk::{Disk, Tear};
 
 const SECTOR: u64 = 512;
+/// Maximum number of lost name operations of one disk that the proof lists.
+const MAX_LISTED_OPERATIONS: usize = 50;
 
 pub static DEFINITION: Definition = Definition {
     name: "power-loss",
@@ -78,6 +82,7 @@ impl Nemesis for PowerLoss {
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         disks::usage::await_first_write(ctx, &aim.nodes).await;
         let mut effect = self.kill_servers(ctx, aim).await?;
+        let mut operations = Vec::new();
         for (place, node) in (0..).zip(&aim.nodes) {
             let Some(disk) = ctx.node(node)?.disk() else {
                 continue;
@@ -96,6 +101,7 @@ impl Nemesis for PowerLoss {
             effect.reword(node.as_str(), |gone| {
                 format!("{gone}, and {lost} bytes that were not synced{survived}")
             });
+            operations.extend(lost_operations(&disk, node.as_str()).await?);
         }
         // What all nodes share has power as long as one of them has.
         if aim.nodes.len() == ctx.env.nodes().len()
@@ -107,6 +113,12 @@ impl Nemesis for PowerLoss {
                 "shared".into(),
                 format!("lost {lost} bytes that were not synced").into(),
             );
+            operations.extend(lost_operations(&disk, "shared").await?);
+        }
+        if !operations.is_empty() {
+            effect
+                .proof
+                .insert("lost_operations".into(), operations.into());
         }
         // Checked last: changes to mapped files may arrive only when a server exits, and lost data make the run invalid even
         // if the check takes them for a diagnostic log.
@@ -128,6 +140,18 @@ impl Nemesis for PowerLoss {
         }
         Ok(effect)
     }
+}
+
+/// Lists the name operations that a disk has just lost, each with the name of the disk's owner.
+async fn lost_operations(disk: &Arc<dyn Disk>, owner: &str) -> Result<Vec<String>> {
+    let mut lost = disks::order(disk, |disk| disk.lost_operations()).await??;
+    if lost.len() > MAX_LISTED_OPERATIONS {
+        let rest = lost.split_off(MAX_LISTED_OPERATIONS);
+        lost.push(format!("and {} more", rest.len()));
+    }
+    Ok(Vec::from_iter(
+        lost.iter().map(|operation| format!("{owner}: {operation}")),
+    ))
 }
 
 impl PowerLoss {

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use faultfs::{Activity, Flip, Freeze, ParsePointError, Point, PointAction, Tear, Trouble};
+pub use faultfs::{
+    Activity, Filesystem, Flip, Freeze, ParsePointError, Point, PointAction, Tear, Trouble,
+};
 
 /// Why nodes have no such disks.
 pub const NO_DISKS: &str = "nodes there have no disks on which things can go wrong; those of netns, ssh and vagrant can have them";
@@ -61,6 +63,18 @@ pub trait Disk: Send + Sync {
     fn act(&self, _action: PointAction) -> Result<()> {
         Ok(())
     }
+    /// Lets power losses undo name operations from now on. Earlier ones are durable. `seed` decides how many survive.
+    fn set_filesystem(&self, _filesystem: Filesystem, _seed: u64) -> Result<()> {
+        Err(Error::Unsupported("this disk cannot lose names".into()))
+    }
+    /// Makes all name operations so far durable.
+    fn write_back_names(&self) -> Result<()> {
+        Ok(())
+    }
+    /// Returns the name operations that the last power loss has undone, oldest first.
+    fn lost_operations(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
 }
 
 /// Why this machine can't have any; nothing if it can.
@@ -70,11 +84,29 @@ pub fn unavailable() -> Option<String> {
 
 /// Calls [`Disk::finish_setup`] on every faulty disk of an environment. To be called once the cluster is ready.
 pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
-    let of_nodes = environment.nodes().iter().filter_map(|node| node.disk());
-    let disks = Vec::from_iter(of_nodes.chain(environment.shared_disk()));
+    let disks = disks(environment);
     tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.finish_setup()))
         .await
         .map_err(|error| Error::Failed(format!("write back the disks: {error}")))?
+}
+
+/// Calls [`Disk::set_filesystem`] on every faulty disk of an environment, each with a seed of its own.
+pub async fn set_filesystem(
+    environment: &dyn Environment,
+    filesystem: Filesystem,
+    seed: u64,
+) -> Result<()> {
+    let mut disks = (0..).zip(disks(environment));
+    let set =
+        move || disks.try_for_each(|(index, disk)| disk.set_filesystem(filesystem, seed ^ index));
+    tokio::task::spawn_blocking(set)
+        .await
+        .map_err(|error| Error::Failed(format!("set the file system of the disks: {error}")))?
+}
+
+fn disks(environment: &dyn Environment) -> Vec<Arc<dyn Disk>> {
+    let of_nodes = environment.nodes().iter().filter_map(|node| node.disk());
+    of_nodes.chain(environment.shared_disk()).collect()
 }
 
 /// Only in a mount namespace that ends with this process.
@@ -155,5 +187,19 @@ impl Disk for faultfs::Disk {
     fn act(&self, action: PointAction) -> Result<()> {
         self.act(action);
         Ok(())
+    }
+
+    fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()> {
+        self.set_filesystem(filesystem, seed);
+        Ok(())
+    }
+
+    fn write_back_names(&self) -> Result<()> {
+        self.write_back_names();
+        Ok(())
+    }
+
+    fn lost_operations(&self) -> Result<Vec<String>> {
+        Ok(self.lost_operations())
     }
 }

@@ -184,7 +184,7 @@ impl Filesystem for Server {
         let name = name.to_owned();
         self.mutate(
             mutation,
-            move |served, _| served.remove(parent, &name, fs::remove_file),
+            move |served, _| served.remove(Kind::Unlink, (parent, &name)),
             |_, done| empty(reply, done),
         );
     }
@@ -194,7 +194,7 @@ impl Filesystem for Server {
         let name = name.to_owned();
         self.mutate(
             mutation,
-            move |served, _| served.remove(parent, &name, fs::remove_dir),
+            move |served, _| served.remove(Kind::Rmdir, (parent, &name)),
             |_, done| empty(reply, done),
         );
     }
@@ -246,10 +246,7 @@ impl Filesystem for Server {
         let subjects = [File(ino), Entry(newparent, newname)];
         let mutation = Mutation::new(self, request, Kind::Link, &subjects);
         let newname = newname.to_owned();
-        let link = move |served: &Served, _: &[u8]| {
-            fs::hard_link(served.path(ino.0)?, served.entry(newparent, &newname)?)?;
-            served.look(newparent, &newname)
-        };
+        let link = move |served: &Served, _: &[u8]| served.link(ino, (newparent, &newname));
         self.mutate(mutation, link, |_, found| entry(reply, found));
     }
 
@@ -412,7 +409,7 @@ impl Filesystem for Server {
         let mutation = Mutation::new(self, request, Kind::SyncDir, &[File(ino)]);
         self.mutate(
             mutation,
-            |served, _| served.access(),
+            move |served, _| served.sync_directory(ino),
             |server, result| server.synced(reply, result),
         );
     }

@@ -2,7 +2,7 @@
 
 use super::plan::plan;
 use super::program::{self, Binary};
-use super::{crash_points, machines, upgrade, workload};
+use super::{crash_points, filesystem, machines, upgrade, workload};
 use crate::exit::{Failure, Result};
 use crate::spec::repeat::Repeat;
 use crate::spec::{Setting, Size, Span, Spec};
@@ -133,6 +133,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     plan(&spec, &kinds, 0)?;
     nemesis::check_schedule(&spec.schedule, system.as_ref())
         .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
+    filesystem::check(&spec, system.as_ref())?;
     crash_points::check(&spec, &place)?;
     check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {

@@ -9,6 +9,7 @@ mod client_errors;
 mod crash_points;
 mod disk_stops;
 mod faults;
+mod filesystem;
 pub mod judge;
 mod load;
 pub mod machine;
@@ -184,7 +185,8 @@ async fn deploy(
         }
     }
     servers::wait_ready(prepared.system.as_ref(), READY, |why| progress.note(why)).await?;
-    Ok(testbed::disk::finish_setup(environment.as_ref()).await?)
+    testbed::disk::finish_setup(environment.as_ref()).await?;
+    filesystem::apply(prepared).await
 }
 
 /// Copies the servers' logs into the run folder, unless they were written there. A log that is missing is worth

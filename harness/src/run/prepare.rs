@@ -1,7 +1,7 @@
 //! From a checked spec to a run that can begin: its environment is made, with all that its faults need.
 
 use super::program::Binary;
-use super::{crash_points, machines, prefill, workload};
+use super::{crash_points, filesystem, machines, prefill, workload};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::Spec;
@@ -64,6 +64,9 @@ impl Checked {
         }
         for change in Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
             progress.note(&change);
+        }
+        if let Some(warning) = filesystem::unused(&spec, &kinds) {
+            progress.note(warning);
         }
         if !prefill::takes_texts(system.as_ref()) && spec.background.take().is_some() {
             progress.note("background: left out, since this system can't be told to write texts");

@@ -59,7 +59,7 @@ fn the_documented_defaults_are_those_of_the_code() {
             ("overlap", None) => "1".into(),
             ("schedule" | "load", None) => "[]".into(),
             ("compare_replicas", None) => "true".into(),
-            ("upgrade_to" | "stretch", None) => "none".into(),
+            ("upgrade_to" | "stretch" | "filesystem", None) => "none".into(),
             ("fail_fast" | "upgrade_once", None) => "false".into(),
             ("overwrites" | "upkeep" | "seed" | "background" | "inventory", None) => "none".into(),
             (field, None) => panic!("{field}: no default"),

@@ -9,6 +9,7 @@ mod disk;
 mod earlier;
 mod evidence;
 mod faults;
+mod filesystem;
 mod gc;
 mod images;
 mod kept;

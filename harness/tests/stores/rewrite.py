@@ -1,7 +1,8 @@
 """A single server that keeps lists in one file, and replaces that file at every write.
 
 Usage: rewrite.py HOST DATA_DIR MISTAKE, where MISTAKE is `none`, `unlink-first` (remove the old file
-before the rename) or `ignore-errors` (acknowledge a write that could not be saved).
+before the rename), `ignore-errors` (acknowledge a write that could not be saved) or
+`no-directory-sync` (do not sync the directory after the rename).
 """
 
 import json
@@ -30,9 +31,10 @@ def save(lists):
     if mistake == "unlink-first":
         state.unlink(missing_ok=True)
     Path(temporary).rename(state)
-    directory = os.open(data, os.O_RDONLY)
-    os.fsync(directory)
-    os.close(directory)
+    if mistake != "no-directory-sync":
+        directory = os.open(data, os.O_RDONLY)
+        os.fsync(directory)
+        os.close(directory)
 
 
 class Handler(BaseHTTPRequestHandler):

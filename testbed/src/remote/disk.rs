@@ -2,7 +2,7 @@
 
 use super::channel::{Channel, ask_for};
 use super::protocol::{AgentAnswer, Ask};
-use crate::disk::{Activity, Disk, Flip, Freeze, Point, PointAction, Tear, Trouble};
+use crate::disk::{Activity, Disk, Filesystem, Flip, Freeze, Point, PointAction, Tear, Trouble};
 use crate::process::lock;
 use crate::{Error, Result, files};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -56,6 +56,9 @@ enum Method {
     Arm(Vec<Point>),
     Frozen,
     Act(PointAction),
+    SetFilesystem(Filesystem, u64),
+    WriteBackNames,
+    LostOperations,
 }
 
 /// The agent's end.
@@ -132,6 +135,11 @@ impl AgentDisk {
             Method::Arm(points) => json!(disk.arm(&points)?),
             Method::Frozen => json!(disk.frozen()?),
             Method::Act(action) => json!(disk.act(action)?),
+            Method::SetFilesystem(filesystem, seed) => {
+                json!(disk.set_filesystem(filesystem, seed)?)
+            }
+            Method::WriteBackNames => json!(disk.write_back_names()?),
+            Method::LostOperations => json!(disk.lost_operations()?),
         })
     }
 
@@ -171,6 +179,8 @@ pub(super) struct RemoteDisk {
     channel: Arc<Channel>,
     runtime: Handle,
     orders: AtomicU64,
+    /// The last [`Method::SetFilesystem`], which a new agent needs too.
+    filesystem: Mutex<Option<Method>>,
 }
 
 impl RemoteDisk {
@@ -180,12 +190,21 @@ impl RemoteDisk {
             channel,
             runtime: Handle::current(),
             orders: AtomicU64::new(0),
+            filesystem: Mutex::default(),
         }
     }
 
     /// Unless it is mounted: the agent may be a new one.
     pub async fn mount(&self) -> Result<()> {
-        self.ask(Order::Met).await.map(drop)
+        self.ask(Order::Met).await?;
+        let filesystem = lock(&self.filesystem).clone();
+        if let Some(method) = filesystem {
+            let folder = self.folder.clone();
+            self.channel
+                .ask_disk(DiskRequest { folder, method }, LIMIT)
+                .await?;
+        }
+        Ok(())
     }
 
     async fn ask(&self, order: Order) -> Result<Json> {
@@ -285,5 +304,19 @@ impl Disk for RemoteDisk {
 
     fn act(&self, action: PointAction) -> Result<()> {
         self.call(Method::Act(action))
+    }
+
+    fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()> {
+        let method = Method::SetFilesystem(filesystem, seed);
+        *lock(&self.filesystem) = Some(method.clone());
+        self.call(method)
+    }
+
+    fn write_back_names(&self) -> Result<()> {
+        self.call(Method::WriteBackNames)
+    }
+
+    fn lost_operations(&self) -> Result<Vec<String>> {
+        self.call(Method::LostOperations)
     }
 }

@@ -53,6 +53,20 @@ fn crash_point_verdicts() {
     assert_verdict("rewrite", &disk::spec("mistake: unlink-first", &[&kill]), 1);
 }
 
+#[test]
+fn a_power_loss_undoes_renames_on_machines() {
+    if has(&["python3"]) && can_have("power-loss") {
+        in_lab(1, "ssh::stores::filesystem_verdict");
+    }
+}
+
+#[test]
+#[ignore = "played in a lab"]
+fn filesystem_verdict() {
+    let spec = disk::spec("mistake: no-directory-sync", &[POWER_LOSS]);
+    assert_verdict("rewrite", &spec.replacen('{', "{filesystem: posix, ", 1), 1);
+}
+
 /// Runs a toy store on the lab's machine, and checks the exit code.
 fn assert_verdict(toy: &str, spec: &str, exit_code: i32) {
     let [system, program] = ["yaml", "py"].map(|extension| format!("{toy}.{extension}"));

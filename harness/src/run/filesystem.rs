@@ -1,0 +1,36 @@
+//! The spec's `filesystem` in a run: whether it can have an effect, and passing it to the disks.
+
+use super::prepare::Prepared;
+use crate::exit::{Failure, Result};
+use crate::spec::Spec;
+use nemesis::Kind;
+use systems::System;
+
+/// Refuses a `filesystem` if the system simulates power losses itself.
+pub fn check(spec: &Spec, system: &dyn System) -> Result<()> {
+    if spec.filesystem().is_some() && system.guarantees().kill_loses_unsynced {
+        return Err(Failure::usage(format!(
+            "filesystem: {} is set to simulate power losses itself, so the faulty disk cannot lose its names. Remove that \
+             setting or `filesystem`",
+            system.name()
+        )));
+    }
+    Ok(())
+}
+
+/// Returns a warning if the spec has a `filesystem` that none of these faults uses.
+pub fn unused(spec: &Spec, kinds: &[Kind]) -> Option<&'static str> {
+    (spec.filesystem().is_some() && !kinds.contains(&Kind::PowerLoss))
+        .then_some("filesystem: this has no effect without the fault power-loss")
+}
+
+/// Lets power losses undo the name operations from now on. Those of the setup stay durable.
+pub async fn apply(prepared: &Prepared) -> Result<()> {
+    if let (Some(filesystem), Some(environment)) =
+        (prepared.spec.filesystem(), &prepared.environment)
+    {
+        let seed = workloads::seed::derive(prepared.seed, "filesystem");
+        testbed::disk::set_filesystem(environment.as_ref(), filesystem, seed).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,29 @@
+//! The verdicts that `--filesystem` gives a toy store with and without a directory sync.
+
+use crate::crash_points::{BEFORE_RENAME, Run, at};
+use crate::disk::{INVALID, POWER_LOSS, VALID};
+
+#[test]
+fn a_missing_directory_sync_loses_writes_only_if_names_can_be_lost() {
+    Run::of_toy("no-directory-sync", &[POWER_LOSS], &[], VALID);
+    let posix = ["--filesystem", "posix"];
+    let Some(run) = Run::of_toy("no-directory-sync", &[POWER_LOSS], &posix, INVALID) else {
+        return;
+    };
+    let lost = run.effects()[0]["proof"]["lost_operations"].to_string();
+    assert!(lost.contains(".new -> state.json"), "{lost}");
+    assert!(run.read("replay.yaml").contains("filesystem: posix"));
+}
+
+#[test]
+fn a_store_that_syncs_its_directory_survives_both_levels() {
+    let faults = [
+        at("power-loss", "all", 500, BEFORE_RENAME),
+        at("power-loss", "all", 1500, "before sync-dir ."),
+        at("power-loss", "all", 2500, "after sync-dir ."),
+    ];
+    for level in ["ordered", "posix"] {
+        let faults = faults.each_ref().map(String::as_str);
+        Run::of_toy("none", &faults, &["--filesystem", level], VALID);
+    }
+}
