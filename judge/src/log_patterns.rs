@@ -311,7 +311,7 @@ mod tests {
         let mut log = vec![b'x'; 3 * LINE_BYTES_MAX];
         log.extend(b"\n\xff\xfe\x00\npanicked at the end");
         let verdict = search(&LogPatterns::standard(), &log);
-        assert!(verdict.reason.contains("line 3"), "{}", verdict.reason);
+        assert!(verdict.reason.contains("log:3)"), "{}", verdict.reason);
         assert_eq!(verdict.details["lines"], json!(3));
     }
 

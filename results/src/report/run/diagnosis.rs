@@ -45,17 +45,21 @@ pub(super) fn suspect(results: &Results) -> Option<Section> {
             ),
         )
         .with("faults between", faults.unwrap_or("none".into()));
-    let method = "The cause lies between the node's last good and first bad state. Log lines are timed by when the log grew, \
+    let method = "Look for the cause between the node's last good and first bad state. Log lines are timed by when the log grew, \
                   to about 0.1 s. Of a long log, the first occurrence of each error and the lines around the faults are shown.";
+    let whole = timeline(suspect.timeline.iter().collect(), usize::MAX);
     let section = Section::new("first-wrong-node", "First node seen to be wrong")
         .say(facts)
-        .in_terminal([timeline(summary(&suspect), TERMINAL_CHARS).into()])
+        .say(timeline(summary(&suspect), TERMINAL_CHARS))
         .explain(method)
-        .more(timeline(suspect.timeline.iter().collect(), usize::MAX));
+        .more(Block::folded(
+            format!("The log of {node} with the faults"),
+            vec![whole.into()],
+        ));
     Some(section)
 }
 
-/// Returns the entries that a terminal has room for: the last fault steps, and the errors nearest to the first bad state.
+/// Returns the entries that are shown first: the last fault steps, and the errors nearest to the first bad state.
 fn summary(suspect: &Suspect) -> Vec<&TimelineEntry> {
     let entries = || suspect.timeline.iter().enumerate();
     let of_kind = |kind| entries().filter(move |(_, entry)| entry.kind == kind);
