@@ -19,8 +19,14 @@ pub const DISK_ERROR: &str =
 pub fn spec(settings: &str, faults: &[&str]) -> String {
     let load = "nodes: 1, workloads: [ledger], time: 4s, rate: 40, clients: 2, min_ops: 5, quiet: 0s, prefill: 0B";
     let schedule = faults.join(", ");
+    // A retried sync drops just one write, which must be the workload's: nobody checks those of probes.
+    let probe_every = if settings.contains("fsync: retry") {
+        "10s"
+    } else {
+        "200ms"
+    };
     format!(
-        "{{{load}, probe_every: 200ms, deadline: 5s, settings: {{{settings}}}, schedule: [{schedule}]}}"
+        "{{{load}, probe_every: {probe_every}, deadline: 5s, settings: {{{settings}}}, schedule: [{schedule}]}}"
     )
 }
 
@@ -30,12 +36,7 @@ fn assert_verdict(settings: &str, faults: &[&str], verdict: i32, expected: &str)
         return;
     }
     let (_turn, place) = (turn(), Workplace::new());
-    let mut spec = spec(settings, faults);
-    if verdict == INVALID {
-        // A failed sync drops just one write, which must not be a probe's.
-        spec = spec.replace("probe_every: 200ms", "probe_every: 10s");
-    }
-    place.write("spec.yaml", &spec);
+    place.write("spec.yaml", &spec(settings, faults));
     let (code, stdout, stderr) =
         place.run(&["test", "spec.yaml", "--system", &store("journal.yaml")]);
     let output = Vec::from_iter((stdout + &stderr).split_whitespace()).join(" ");
