@@ -172,7 +172,27 @@ impl Disk {
     /// Makes the disk freeze at the first of these points that it reaches. Until [`Disk::act`] is called, a frozen disk
     /// neither executes nor answers a request that changes it. The requests of a caller that is killed are dropped.
     pub fn arm(&self, points: &[Point]) {
-        self.served.gate.arm(points);
+        self.served.gate.arm(points, false);
+    }
+
+    /// Like [`Disk::arm`] with all points but these, including those that the disk has never passed.
+    pub fn arm_all_except(&self, points: &[Point]) {
+        self.served.gate.arm(points, true);
+    }
+
+    /// Returns how often the disk has passed each crash point since the last call, in the order of their first passes.
+    pub fn drain_points(&self) -> Vec<(Point, u64)> {
+        self.served.gate.with_trace(|trace| trace.drain_points())
+    }
+
+    /// Returns the files with changes that a power loss would undo, each with whether it is open for writing.
+    pub fn unsynced_files(&self) -> Vec<(String, bool)> {
+        let open = self.served.files_open_for_writing();
+        let named = self.served.dirty_files().into_iter().filter_map(|number| {
+            let path = self.served.paths(&[number]).pop()?;
+            Some((path.display().to_string(), open.contains(&number)))
+        });
+        named.collect()
     }
 
     /// Returns the point at which the disk is frozen, if it is.

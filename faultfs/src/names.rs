@@ -28,7 +28,7 @@ pub const MAX_TAIL_BYTES: u64 = 64 << 20;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Filesystem {
-    /// A prefix of the operations survives, as on ext4 and xfs. A rename that replaces a file carries its data.
+    /// A prefix of the operations survives, as on ext4 and xfs.
     Ordered,
     /// Only the operations that a directory sync has protected survive.
     Posix,

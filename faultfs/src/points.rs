@@ -101,6 +101,11 @@ impl Point {
     pub fn is_before(&self) -> bool {
         self.side == Side::Before
     }
+
+    /// Returns the name of its operation, such as `rename` or `sync-dir`.
+    pub fn operation(&self) -> &'static str {
+        self.kind.name()
+    }
 }
 
 impl FromStr for Point {

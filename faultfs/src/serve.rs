@@ -147,18 +147,25 @@ impl Served {
     /// Writes back the files that the setup has finished with, and counts later writes separately. A file that is still open
     /// for writing, such as a journal, is the running server's to sync.
     pub fn finish_setup(&self) {
-        let open = Vec::from_iter(self.open.lock().values().cloned());
-        let is_in_use = |number: &u64| {
-            let mut handles = open.iter().filter(|open| open.number == *number);
-            handles.any(|open| is_writable(&open.file))
-        };
-        for number in self.files().into_iter().filter(|number| !is_in_use(number)) {
+        let open = self.files_open_for_writing();
+        for number in self
+            .files()
+            .into_iter()
+            .filter(|number| !open.contains(number))
+        {
             let content = self.tree.lock().content(number);
             if let Some(content) = content {
                 content.lock().unsynced.write_back();
             }
         }
         self.activity.lock().finish_setup();
+    }
+
+    /// Returns the numbers of the files that are open for writing.
+    pub fn files_open_for_writing(&self) -> Vec<u64> {
+        let open = self.open.lock();
+        let writable = open.values().filter(|open| is_writable(&open.file));
+        writable.map(|open| open.number).collect()
     }
 
     /// Locks the state of a file, after any writeback that has become due.

@@ -4,9 +4,9 @@
 mod parser;
 
 use crate::commands::{
-    analyze, bench, bisect, check, cluster, compare, completions, convert, doctor, evidence, gc,
-    gen_history, heal, list, man, merge, report, serve, shrink, sim, suite, sweep, system, test,
-    tune,
+    analyze, bench, bisect, check, cluster, compare, completions, convert, doctor, evidence,
+    explore, gc, gen_history, heal, list, man, merge, report, serve, shrink, sim, suite, sweep,
+    system, test, tune,
 };
 use crate::exit::{self, Result};
 use clap::{Args, CommandFactory, Subcommand};
@@ -22,6 +22,9 @@ pub enum Command {
     /// Deploy a cluster, load it, break it, judge it, measure its recovery
     #[command(after_long_help = exit::HELP, arg = parser::filesystem_flag())]
     Test(Box<test::Test>),
+    /// Crash a store at every file operation of its snapshots and its recovery, and report what breaks
+    #[command(after_long_help = exit::HELP)]
+    Explore(Box<explore::Explore>),
     /// Judge and measure a recorded run again
     #[command(after_long_help = exit::HELP)]
     Analyze(analyze::Analyze),
@@ -98,6 +101,7 @@ pub enum Command {
 pub fn run(cli: Cli) -> Result<u8> {
     match cli.command {
         Command::Test(args) => test::run(&args),
+        Command::Explore(args) => explore::run(&args),
         Command::Analyze(args) => analyze::run(&args),
         Command::Compare(args) => compare::run(&args),
         Command::Check(args) => check::run(&args),

@@ -7,7 +7,8 @@ pub(crate) mod trap;
 
 use crate::disks::{self, DiskTrouble};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View, When, disk_slow,
+    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, When,
+    disk_slow,
 };
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -17,11 +18,36 @@ use testbed::disk::{Point, PointAction};
 
 /// Key in a fault's records for the node that reached the point.
 pub(crate) const REACHED_BY: &str = "reached_by";
+/// How long the disks stay frozen before a power loss, so that acknowledgements that did not wait for them reach the clients.
+const STALL_BEFORE_POWER_LOSS: Duration = Duration::from_millis(30);
+/// Maximum number of unsynced files of one disk that the proof lists.
+const MAX_LISTED_FILES: usize = 20;
+
+impl Aim {
+    /// Returns the node that is frozen at the fault's crash point.
+    pub(crate) fn reached_by(&self) -> Option<NodeId> {
+        Some(NodeId::new(self.shape.get(REACHED_BY)?.as_str()?))
+    }
+}
 
 impl PlannedFault {
     /// Returns the crash point at which the fault hits, if it names a valid one.
     pub(crate) fn crash_point(&self) -> Option<Point> {
         self.details.when_file()?.parse().ok()
+    }
+
+    /// Returns the same fault at whatever moment it is due, or `None` if it needs an operation to hit.
+    pub fn without_crash_point(&self) -> Option<Self> {
+        let mut fault = self.clone();
+        if self.details.when_file().is_none() {
+            return Some(fault);
+        }
+        if fault.target == Target::Matched {
+            fault.target = self.details.when_on().unwrap_or(Target::One);
+        }
+        fault.details.when = None;
+        fault.details.unknown.clear();
+        (!self.hits_operation()).then_some(fault)
     }
 
     /// Returns what the fault does to the operation at a crash point, or `None` if its kind cannot hit at one.
@@ -31,8 +57,17 @@ impl PlannedFault {
             Kind::DiskError => Some(PointAction::IoError),
             Kind::DiskFull => Some(PointAction::NoSpace),
             Kind::DiskSlow => Some(PointAction::Delay(disk_slow::delay(self))),
+            Kind::Partition | Kind::Hold => Some(PointAction::Resume),
             _ => None,
         }
+    }
+
+    /// Returns whether the fault fails or delays the operation at its crash point, and so hits just the node that is there.
+    pub(crate) fn hits_operation(&self) -> bool {
+        !matches!(
+            self.point_action(),
+            Some(PointAction::Crash | PointAction::Resume)
+        )
     }
 
     /// Returns why the fault cannot hit at the crash point with this name.
@@ -43,15 +78,24 @@ impl PlannedFault {
         };
         let timeout_only = When {
             within_ms: when.within_ms,
+            optional: when.optional,
             ..When::default()
         };
         let problem = match self.point_action() {
-            None => "is for kill, power-loss, disk-error, disk-full and disk-slow",
+            None => "is for kill, power-loss, disk-error, disk-full, disk-slow, partition and hold",
             Some(PointAction::IoError | PointAction::NoSpace) if !point.is_before() => {
                 "must start with `before`, because an operation that has happened cannot fail"
             }
             _ if self.target.helper().is_some() => "cannot be used with a helper as the target",
-            _ if *when != timeout_only => "can only be combined with `within_ms`",
+            _ if *when != timeout_only => {
+                "can only be combined with `on`, `within_ms` and `optional`"
+            }
+            _ if self.hits_operation()
+                && self.details.when_on().is_some()
+                && self.target != Target::Matched =>
+            {
+                "with `on` needs `target: matched`, because a disk fault hits the node that reaches the point"
+            }
             _ => return when.wrong_timeout(),
         };
         Some(format!("`when.file` {problem}"))
@@ -68,10 +112,10 @@ impl AtPoint {
     /// Returns the nemesis of a fault that names a crash point.
     pub fn create(fault: &PlannedFault) -> Option<Box<dyn Nemesis>> {
         let action = fault.crash_point().and(fault.point_action())?;
-        let fault = if action == PointAction::Crash {
-            (fault.kind.definition().create)(fault)
-        } else {
+        let fault = if fault.hits_operation() {
             DiskTrouble::at_point(fault.kind, action)
+        } else {
+            (fault.kind.definition().create)(fault)
         };
         Some(Box::new(Self { fault, action }))
     }
@@ -96,11 +140,15 @@ impl Nemesis for AtPoint {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        let reached_by = aim.shape.get(REACHED_BY).and_then(Value::as_str);
         let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
-        let node = NodeId::new(reached_by.ok_or_else(not_frozen)?);
+        let node = aim.reached_by().ok_or_else(not_frozen)?;
         let freeze = disks::order(&disks::of(ctx, &node)?, |disk| disk.frozen()).await??;
         let freeze = freeze.ok_or_else(not_frozen)?;
+        let mut unsynced = Vec::new();
+        if self.kind() == Kind::PowerLoss {
+            tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
+            unsynced = unsynced_files(ctx, &aim.nodes).await?;
+        }
         if self.action == PointAction::Crash {
             for node in &aim.nodes {
                 disks::act(ctx, node, PointAction::Crash).await?;
@@ -113,12 +161,30 @@ impl Nemesis for AtPoint {
             ("operation", json!(freeze.operation)),
             ("last_operations", json!(freeze.recent_operations)),
         ]));
+        if !unsynced.is_empty() {
+            effect
+                .proof
+                .insert("unsynced_files".into(), unsynced.into());
+        }
         Ok(effect)
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         self.fault.heal(ctx).await
     }
+}
+
+/// Lists the files that a power loss of these nodes is about to damage, as `n1: snap/7.db (closed)`.
+async fn unsynced_files(ctx: &Context, nodes: &[NodeId]) -> Result<Vec<Value>> {
+    let mut listed = Vec::new();
+    for node in nodes {
+        let files = disks::order(&disks::of(ctx, node)?, |disk| disk.unsynced_files()).await??;
+        for (path, is_open) in files.into_iter().take(MAX_LISTED_FILES) {
+            let state = if is_open { "open" } else { "closed" };
+            listed.push(format!("{node}: {path} ({state})").into());
+        }
+    }
+    Ok(listed)
 }
 
 #[cfg(test)]
@@ -135,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_crash_point_survives_serialization_and_is_not_an_unknown_field() {
-        let when = json!({"file": "after sync wal/*", "within_ms": 5});
+        let when = json!({"file": "after sync wal/*", "on": "follower", "within_ms": 5});
         let mut plan = plan("kill", when.clone());
         plan.check().unwrap();
         assert_eq!(plan.normalize(), [""; 0]);
@@ -151,6 +217,8 @@ mod tests {
             ("kill", json!({"file": "sync log"}), "not a crash point"),
             ("kill", json!({"file": file, "behind": 5}), "combined"),
             ("kill", json!({"file": file, "within_ms": 0}), "outside"),
+            ("kill", json!({"file": file, "on": "n7"}), "no node `n7`"),
+            ("kill", json!({"on": "leader"}), "needs `when.file`"),
         ] {
             let refusal = plan(kind, when).check().unwrap_err().to_string();
             assert!(refusal.contains(reason), "{refusal}");

@@ -8,11 +8,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 use testbed::NodeId;
+use testbed::disk::Point;
 use written::WrittenDetails;
 
-/// Key of `when.file` in [`Details::unknown`].
+/// Keys of `when.file` and `when.on` in [`Details::unknown`].
 const WHEN_FILE: &str = "when.file";
+const WHEN_ON: &str = "when.on";
 
 /// The optional fields of a [`PlannedFault`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +25,7 @@ pub struct Details {
     pub when: Option<When>,
     /// What the schedule calls the leader: if another node leads, the two exchange their names from here on.
     pub led_by: Option<NodeId>,
-    /// Of faults of links: only those between the target and these nodes.
+    /// For faults of links: only those between the target and these nodes. For `transfer`: who is to lead.
     pub peers: Option<Target>,
     /// Of `corrupt`: a pattern for the end of the paths of files.
     pub files: Option<String>,
@@ -35,7 +38,7 @@ pub struct Details {
     /// Of `maintenance`: its name in the description.
     pub task: Option<String>,
 
-    /// Fields that this struct lacks: `when.file`, and those that mean nothing, which the run reports.
+    /// Fields that this struct lacks: `when.file`, `when.on`, and those that mean nothing, which the run reports.
     pub unknown: BTreeMap<String, Value>,
 }
 
@@ -46,9 +49,27 @@ impl Details {
         self.unknown.get(WHEN_FILE)?.as_str()
     }
 
+    /// Returns `when.on`: the nodes on which the crash point is armed, if they are not the fault's target.
+    pub(crate) fn when_on(&self) -> Option<Target> {
+        self.when.as_ref()?;
+        Target::deserialize(self.unknown.get(WHEN_ON)?).ok()
+    }
+
+    /// Makes the fault wait until one of the nodes `on` reaches the point. It is left out if none does in time.
+    pub(crate) fn wait_for(&mut self, point: &Point, on: &Target, within: Duration) {
+        self.when = Some(When {
+            within_ms: Some(within.as_millis() as u64),
+            optional: true,
+            ..When::default()
+        });
+        (self.unknown).insert(WHEN_FILE.into(), point.to_string().into());
+        self.unknown.insert(WHEN_ON.into(), serde_json::json!(on));
+    }
+
     /// Returns the names of the fields that mean nothing.
     pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &String> {
-        let is_used = |field: &String| field == WHEN_FILE && self.when_file().is_some();
+        let is_used =
+            |field: &str| [WHEN_FILE, WHEN_ON].contains(&field) && self.when_file().is_some();
         self.unknown.keys().filter(move |field| !is_used(field))
     }
 }
@@ -58,11 +79,15 @@ impl PlannedFault {
     pub(crate) fn wrong_detail(&self) -> Option<String> {
         let (details, kind) = (&self.details, self.kind);
         let isolates = kind == Kind::Partition && matches!(self.way(), None | Some(Shape::One));
-        let of_links = isolates || matches!(kind, Kind::Hold | Kind::SlowLink);
+        let has_peers = isolates || matches!(kind, Kind::Hold | Kind::SlowLink | Kind::Transfer);
         let tears = kind == Kind::PowerLoss && self.variant.is_some();
         let fields = serde_json::json!(details);
         let owners = [
-            ("peers", of_links, "hold, slow-link and the partition `one`"),
+            (
+                "peers",
+                has_peers,
+                "hold, slow-link, transfer and the partition `one`",
+            ),
             ("files", kind == Kind::Corrupt, "corrupt"),
             ("bits", kind == Kind::Corrupt, "corrupt"),
             ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
@@ -86,6 +111,9 @@ impl PlannedFault {
                 let when = details.when.as_ref()?;
                 match details.when_file() {
                     Some(name) => self.why_not_at(name, when),
+                    None if details.when_on().is_some() => {
+                        Some("`when.on` needs `when.file`".into())
+                    }
                     None => when.why_not(),
                 }
             })

@@ -62,6 +62,7 @@ impl Plan {
                 (!can).then(|| "only kill and pause can aim at a helper".into())
             })
             .or_else(|| nobody(fault.details.peers.as_ref()?, self.nodes))
+            .or_else(|| nobody(&fault.details.when_on()?, self.nodes))
             .or_else(|| no_such_node(fault.details.led_by.as_ref()?, self.nodes))
             .or_else(|| fault.wrong_detail())
             .or_else(|| refers_to_nothing(fault))
@@ -120,7 +121,10 @@ fn hits_others(fault: &PlannedFault) -> Option<String> {
 }
 
 fn refers_to_nothing(fault: &PlannedFault) -> Option<String> {
-    let mut targets = std::iter::once(fault.target.nodes()).chain(&fault.details.peers);
+    let on = fault.details.when_on();
+    let mut targets = std::iter::once(fault.target.nodes())
+        .chain(&fault.details.peers)
+        .chain(&on);
     targets.find_map(|target| match target {
         Target::Same | Target::Others if fault.number == 1 => {
             Some(format!("`{target}` needs a fault before it"))

@@ -231,7 +231,7 @@ impl Behind {
 }
 
 /// Returns the highest index that is known to be committed. Not every store reports a commit index.
-fn highest_index(view: &View) -> u64 {
+pub(crate) fn highest_index(view: &View) -> u64 {
     let applied = view.answers().filter_map(|(_, status)| status.applied);
     applied.fold(view.committed(), u64::max)
 }

@@ -21,6 +21,7 @@ pub mod disk_full;
 pub mod disk_hang;
 pub mod disk_slow;
 mod disks;
+pub mod explore;
 mod feasibility;
 pub mod heal;
 mod helper;

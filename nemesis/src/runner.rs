@@ -1,7 +1,7 @@
 //! Follows a plan: each fault written down before and after, each bounded, and in the end everything healed whatever
 //! happened. Faults that overlap are a `group`; between two groups the cluster gets time to become whole. `aiming` finds the
 //! moment and the nodes of a fault (`at_point` if it waits for a crash point), `injection` takes it from there to its
-//! healing, and a [`Supervisor`] watches the servers.
+//! healing, and a [`Supervisor`] watches the servers. In an exploration, `round` takes the place of the plan.
 //!
 //! A fault that fails is recorded and the run goes on; what of it could not be healed is tried again before the next
 //! one. A server that exits unexpectedly is recorded as `unexpected-exit`, or as `host-lost` if it went down with its
@@ -11,8 +11,10 @@ mod aiming;
 mod at_point;
 mod group;
 mod injection;
+mod round;
 
 use crate::context::Context;
+use crate::explore::Explorer;
 use crate::view::View;
 use crate::{Error, FaultJournal, Plan, PlannedFault, Result, Supervisor, Target};
 use checker::history::faults::FaultRecord;
@@ -20,6 +22,7 @@ use futures::future::join_all;
 use group::{Group, Stage};
 use injection::Injection;
 use parking_lot::Mutex;
+use round::Round;
 use serde::Serialize;
 use std::time::Duration;
 use testbed::{NodeId, ProcessState, Signal};
@@ -58,6 +61,11 @@ pub trait Observer: Send {
     /// obscure the cause. The observer must bound the delay.
     fn postpones(&mut self) -> Option<String> {
         None
+    }
+    /// Returns whether the servers have recovered from the last fault and their data have been checked. An exploration waits
+    /// for that after each episode.
+    fn has_verified(&mut self) -> bool {
+        true
     }
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
 }
@@ -118,32 +126,29 @@ pub async fn run_supervised(
     observer: &mut dyn Observer,
     supervisor: &Supervisor,
 ) -> Summary {
-    let mut started = ctx.node_ids();
-    started.retain(|node| ctx.process(node).is_some());
     let last_number = plan.faults.iter().map(|fault| fault.number).max();
     supervisor.reserve_fault_numbers(last_number.unwrap_or(0));
-    let run = Run {
-        plan,
-        ctx,
-        journal,
-        stop,
-        observer: Mutex::new(observer),
-        names: Mutex::new(ctx.node_ids()),
-        last_hit: Mutex::default(),
-        started,
-        unhealed: Mutex::default(),
-        supervisor,
-        summary: Mutex::new(Summary {
-            replay: plan.faults.clone(),
-            planned: plan.faults.len(),
-            ..Summary::default()
-        }),
-    };
-    if let Err(error) = run.follow().await {
-        run.summary.lock().aborted = Some(error.to_string());
-    }
-    run.restore().await;
-    run.summary.into_inner()
+    let run = Run::new(plan, ctx, journal, stop, observer, supervisor);
+    run.summary.lock().replay.clone_from(&plan.faults);
+    run.summary.lock().planned = plan.faults.len();
+    let followed = run.follow().await;
+    run.finish(followed).await
+}
+
+/// Like [`run_supervised`], but for the plan's duration the explorer chooses the faults. Those of the plan are mixed in,
+/// whatever their times. The summary's `replay` has all that were injected.
+pub async fn explore(
+    explorer: &Explorer,
+    plan: &Plan,
+    ctx: &Context,
+    journal: &FaultJournal,
+    stop: watch::Receiver<bool>,
+    observer: &mut dyn Observer,
+    supervisor: &Supervisor,
+) -> Summary {
+    let run = Run::new(plan, ctx, journal, stop, observer, supervisor);
+    let explored = Round::new(&run, explorer).explore().await;
+    run.finish(explored).await
 }
 
 struct Run<'a> {
@@ -158,8 +163,10 @@ struct Run<'a> {
     last_hit: Mutex<Vec<NodeId>>,
     /// The nodes whose servers ran at the start, and must in the end.
     started: Vec<NodeId>,
+    /// The nodes whose servers a fault outside of any group may end.
+    unwatched: Mutex<Vec<NodeId>>,
     /// Tried again before the next fault and at the end.
-    unhealed: Mutex<Vec<Injection<'a>>>,
+    unhealed: Mutex<Vec<Injection>>,
     supervisor: &'a Supervisor,
     summary: Mutex<Summary>,
 }
@@ -172,6 +179,38 @@ enum Go {
 }
 
 impl<'a> Run<'a> {
+    fn new(
+        plan: &'a Plan,
+        ctx: &'a Context,
+        journal: &'a FaultJournal,
+        stop: watch::Receiver<bool>,
+        observer: &'a mut dyn Observer,
+        supervisor: &'a Supervisor,
+    ) -> Self {
+        let mut started = ctx.node_ids();
+        started.retain(|node| ctx.process(node).is_some());
+        Self {
+            plan,
+            ctx,
+            journal,
+            stop,
+            observer: Mutex::new(observer),
+            names: Mutex::new(ctx.node_ids()),
+            last_hit: Mutex::default(),
+            started,
+            unwatched: Mutex::default(),
+            unhealed: Mutex::default(),
+            supervisor,
+            summary: Mutex::default(),
+        }
+    }
+
+    async fn finish(self, outcome: Result<()>) -> Summary {
+        self.summary.lock().aborted = outcome.err().map(|error| error.to_string());
+        self.restore().await;
+        self.summary.into_inner()
+    }
+
     /// An error only when the journal can't be written.
     async fn follow(&self) -> Result<()> {
         let mut earliest = Instant::now();
@@ -188,23 +227,7 @@ impl<'a> Run<'a> {
             if self.wait(planned.max(earliest), None).await? == Go::Stop {
                 break;
             }
-            if self.postpone().await? == Go::Stop {
-                break;
-            }
-            for (left, error) in self.retry(Some(RETRY_LIMIT)).await? {
-                tracing::warn!(fault = left.fault.number, %error, "still not healed");
-                self.unhealed.lock().push(left);
-            }
-            let Some(before) = self.settle(fault).await? else {
-                break;
-            };
-            // A server may have turned out to be stuck while the cluster was settling.
-            let is_postponed = self.observer.lock().postpones().is_some();
-            let before = if !is_postponed {
-                before
-            } else if self.postpone().await? == Go::On {
-                View::take(self.ctx).await
-            } else {
+            let Some(before) = self.await_turn(fault).await? else {
                 break;
             };
             self.run_group(faults, before).await?;
@@ -220,12 +243,36 @@ impl<'a> Run<'a> {
             earliest = Instant::now() + Duration::from_millis(pause_ms.unwrap_or_default());
         }
         // The last fault's recovery belongs to the run as well.
+        self.wait_after_last_fault(earliest).await
+    }
+
+    async fn wait_after_last_fault(&self, until: Instant) -> Result<()> {
         let is_unhealed = !self.unhealed.lock().is_empty();
-        if self.wait(earliest, None).await? == Go::On && is_unhealed {
+        if self.wait(until, None).await? == Go::On && is_unhealed {
             // A server that needs several starts must be back before its fault is healed for the last time.
             self.postpone().await?;
         }
         Ok(())
+    }
+
+    /// Waits until the cluster is fit for the next fault, and looks at it. Returns `None` if the run is to stop.
+    async fn await_turn(&self, fault: &PlannedFault) -> Result<Option<View>> {
+        if self.postpone().await? == Go::Stop {
+            return Ok(None);
+        }
+        for (left, error) in self.retry(Some(RETRY_LIMIT)).await? {
+            tracing::warn!(fault = left.fault.number, %error, "still not healed");
+            self.unhealed.lock().push(left);
+        }
+        let before = self.settle(fault).await?;
+        // A server may have turned out to be stuck while the cluster was settling.
+        if before.is_none() || self.observer.lock().postpones().is_none() {
+            return Ok(before);
+        }
+        Ok(match self.postpone().await? {
+            Go::On => Some(View::take(self.ctx).await),
+            Go::Stop => None,
+        })
     }
 
     /// Waits for as long as the observer postpones the next fault.
@@ -286,7 +333,7 @@ impl<'a> Run<'a> {
     }
 
     /// Faults that overlap, or one alone, until all are healed.
-    async fn run_group(&self, faults: &'a [PlannedFault], before: View) -> Result<()> {
+    async fn run_group(&self, faults: &[PlannedFault], before: View) -> Result<()> {
         let group = &Group::new(faults, before);
         let lives = (0..faults.len()).map(|place| async move {
             let left = self.run_fault(group, place).await;
@@ -300,9 +347,7 @@ impl<'a> Run<'a> {
                 left => left,
             };
             if let Some((left, error)) = left {
-                self.fail(left.fault, &left.aim, format!("not healed: {error}"))
-                    .await?;
-                self.unhealed.lock().push(left);
+                self.leave_unhealed(left, &error).await?;
             }
         }
         Ok(())
@@ -317,7 +362,7 @@ impl<'a> Run<'a> {
 
     /// Heals what is left of earlier faults, and returns what is still not healed. An error only when the journal can't
     /// be written.
-    async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Injection<'a>, Error)>> {
+    async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Injection, Error)>> {
         let mut still = Vec::new();
         let unhealed = std::mem::take(&mut *self.unhealed.lock());
         for left in unhealed {
@@ -346,9 +391,12 @@ impl<'a> Run<'a> {
     }
 
     async fn restart_crashed(&self, group: Option<&Group<'_>>) -> Result<()> {
-        let started = &self.started;
-        let watched =
-            |id: &NodeId| started.contains(id) && !group.is_some_and(|group| group.may_end(id));
+        let (started, unwatched) = (&self.started, &self.unwatched);
+        let watched = |id: &NodeId| {
+            started.contains(id)
+                && !unwatched.lock().contains(id)
+                && !group.is_some_and(|group| group.may_end(id))
+        };
         let polled = self.supervisor.poll(self.ctx, self.journal, &watched);
         for (record, exit) in polled.await? {
             self.observer.lock().step(&record);

@@ -125,6 +125,11 @@ impl Supervisor {
         self.last_number.fetch_max(last, Ordering::Relaxed);
     }
 
+    /// Returns a fault number that nothing in the journal has.
+    pub(crate) fn next_fault_number(&self) -> u32 {
+        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     /// Restarts those of the `watched` servers that have exited and whose backoff is over. Returns the exits that were
     /// written to the journal, with their records. Fails only if the journal cannot be written.
     pub async fn poll(
@@ -148,7 +153,7 @@ impl Supervisor {
                 && let Some(exit) = self.note_exit(ctx, process).await
             {
                 let record = FaultRecord::of_exit(
-                    self.last_number.fetch_add(1, Ordering::Relaxed) + 1,
+                    self.next_fault_number(),
                     exit.time,
                     node.to_string(),
                     exit.with_host,

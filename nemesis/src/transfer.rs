@@ -47,7 +47,7 @@ impl Nemesis for Transfer {
         Kind::Transfer
     }
 
-    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         let nodes = Target::Leader.resolve(view, stream)?;
         let others: Vec<NodeId> = view
             .nodes()
@@ -55,7 +55,14 @@ impl Nemesis for Transfer {
             .filter(|node| !nodes.contains(node))
             .collect();
         let named = stream.coin();
-        let heir = stream.pick(&others).filter(|_| named).cloned();
+        let mut heir = stream.pick(&others).filter(|_| named).cloned();
+        if let Some(peers) = &fault.details.peers {
+            let peers = peers.resolve(view, stream)?;
+            heir = others
+                .into_iter()
+                .find(|node| peers.contains(node))
+                .or(heir);
+        }
         let to = heir.as_ref().map_or("any", NodeId::as_str);
         Ok(Aim {
             shape: proof_of([("to", json!(to))]),

@@ -29,6 +29,13 @@ pub mod compare {
     pub use crate::report::compare::{document, page, text};
 }
 
+/// Explorations: which crash points a store has, and what happened at each.
+pub mod explore {
+    pub use crate::analysis::explore::*;
+    pub use crate::records::explore::*;
+    pub use crate::report::explore::*;
+}
+
 /// Suites: tests that run night after night.
 pub mod suite {
     pub use crate::analysis::suite::*;

@@ -55,6 +55,18 @@ pub trait Disk: Send + Sync {
     fn arm(&self, _points: &[Point]) -> Result<()> {
         Err(Error::Unsupported("this disk has no crash points".into()))
     }
+    /// Like [`Disk::arm`] with all points but these, including those that the disk has never passed.
+    fn arm_all_except(&self, _points: &[Point]) -> Result<()> {
+        Err(Error::Unsupported("this disk has no crash points".into()))
+    }
+    /// Returns how often the disk has passed each crash point since the last call, in the order of their first passes.
+    fn drain_points(&self) -> Result<Vec<(Point, u64)>> {
+        Ok(Vec::new())
+    }
+    /// Returns the files with changes that a power loss would undo, each with whether it is open for writing.
+    fn unsynced_files(&self) -> Result<Vec<(String, bool)>> {
+        Ok(Vec::new())
+    }
     /// Returns the point at which the disk is frozen, if it is.
     fn frozen(&self) -> Result<Option<Freeze>> {
         Ok(None)
@@ -178,6 +190,19 @@ impl Disk for faultfs::Disk {
     fn arm(&self, points: &[Point]) -> Result<()> {
         self.arm(points);
         Ok(())
+    }
+
+    fn arm_all_except(&self, points: &[Point]) -> Result<()> {
+        self.arm_all_except(points);
+        Ok(())
+    }
+
+    fn drain_points(&self) -> Result<Vec<(Point, u64)>> {
+        Ok(self.drain_points())
+    }
+
+    fn unsynced_files(&self) -> Result<Vec<(String, bool)>> {
+        Ok(self.unsynced_files())
     }
 
     fn frozen(&self) -> Result<Option<Freeze>> {

@@ -73,7 +73,9 @@ pub struct Gate(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     trace: Trace,
-    armed: Vec<Point>,
+    listed: Vec<Point>,
+    /// Whether the listed points are those that are not armed.
+    arms_others: bool,
     frozen: Option<Frozen>,
     /// A kill may stop a server's processes before it ends them, and waits until they have stopped.
     expects_crash: bool,
@@ -110,8 +112,10 @@ impl Gate {
         access(&mut self.0.lock().trace)
     }
 
-    pub fn arm(&self, points: &[Point]) {
-        self.0.lock().armed = points.to_vec();
+    /// Arms the listed points, or all others.
+    pub fn arm(&self, listed: &[Point], arms_others: bool) {
+        let mut state = self.0.lock();
+        (state.listed, state.arms_others) = (listed.to_vec(), arms_others);
     }
 
     /// Records one side of an operation, and returns whether it may pass. An operation without a name is not a point.
@@ -120,11 +124,11 @@ impl Gate {
         let mut is_first = false;
         if let Some(operation) = operation {
             state.trace.record(side, operation);
-            let point = (state.armed.iter()).find(|point| operation.is_at(side, point));
-            if let (Some(point), None) = (point.cloned(), &state.frozen) {
+            let is_listed = (state.listed.iter()).any(|point| operation.is_at(side, point));
+            if is_listed != state.arms_others && state.frozen.is_none() {
                 let (gate, since) = (self.clone(), Instant::now());
                 state.frozen = Some(Frozen {
-                    point,
+                    point: operation.point(side),
                     operation: operation.to_string(),
                     since,
                     first: None,
@@ -153,7 +157,7 @@ impl Gate {
     /// Disarms all points and applies the action. Returns whether it has failed or delayed a request.
     pub fn act(&self, action: PointAction) -> bool {
         let mut state = self.0.lock();
-        state.armed.clear();
+        (state.listed, state.arms_others) = (Vec::new(), false);
         state.expects_crash = action == PointAction::Crash;
         let Some(frozen) = (state.frozen).take_if(|_| action != PointAction::Crash) else {
             return false;

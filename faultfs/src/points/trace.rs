@@ -28,12 +28,22 @@ pub struct Operation {
     pub label: Arc<Label>,
 }
 
-/// How often each side of each kind of operation was passed.
-type Counts = [[u64; Side::ALL.len()]; OperationKind::ALL.len()];
+/// How often one point was passed.
+#[derive(Clone, Copy, Default)]
+struct Count {
+    total: u64,
+    /// The passes since the points were last drained, and the position of the first of them among all passes.
+    undrained: u64,
+    rank: u64,
+}
+
+/// The counts of one masked path, by kind of operation and side.
+type Counts = [[Count; Side::ALL.len()]; OperationKind::ALL.len()];
 
 #[derive(Default)]
 pub struct Trace {
     counts: HashMap<String, Counts>,
+    passes: u64,
     recent: VecDeque<Operation>,
     /// By file number. This saves building and masking a path for every write.
     labels: HashMap<u64, Arc<Label>>,
@@ -54,7 +64,25 @@ impl Label {
     }
 }
 
+impl Count {
+    fn add(&mut self, rank: u64) {
+        if self.undrained == 0 {
+            self.rank = rank;
+        }
+        self.total += 1;
+        self.undrained += 1;
+    }
+}
+
 impl Operation {
+    pub fn point(&self, side: Side) -> Point {
+        Point {
+            masked_paths: self.label.masked_paths.clone(),
+            kind: self.kind,
+            side,
+        }
+    }
+
     pub fn is_at(&self, side: Side, point: &Point) -> bool {
         (point.side, point.kind) == (side, self.kind)
             && point.masked_paths == self.label.masked_paths
@@ -93,10 +121,12 @@ impl Trace {
     /// Records that an operation is about to begin, or has succeeded.
     pub fn record(&mut self, side: Side, operation: &Operation) {
         let (kind, paths) = (operation.kind, &operation.label.masked_paths);
+        self.passes += 1;
         if let Some(counts) = self.counts.get_mut(paths) {
-            counts[kind as usize][side as usize] += 1;
+            counts[kind as usize][side as usize].add(self.passes);
         } else if self.counts.len() < MAX_COUNTED_PATHS {
-            self.counts.entry(paths.clone()).or_default()[kind as usize][side as usize] = 1;
+            self.counts.entry(paths.clone()).or_default()[kind as usize][side as usize]
+                .add(self.passes);
         }
         if side == Side::Before {
             return;
@@ -119,28 +149,64 @@ impl Trace {
     }
 
     /// Returns how often each point was passed.
-    pub fn points(&self) -> BTreeMap<Point, u64> {
-        let mut points = BTreeMap::new();
-        for (paths, counts) in &self.counts {
-            for (kind, sides) in OperationKind::ALL.into_iter().zip(counts) {
-                let passed = Side::ALL.into_iter().zip(*sides);
-                points.extend(passed.filter(|(_, count)| *count > 0).map(|(side, count)| {
-                    let point = Point {
-                        masked_paths: paths.clone(),
-                        kind,
-                        side,
-                    };
-                    (point, count)
-                }));
-            }
-        }
-        points
+    pub fn points(&mut self) -> BTreeMap<Point, u64> {
+        (self.passed().map(|(point, count)| (point, count.total))).collect()
+    }
+
+    /// Returns how often each point was passed since the last call, in the order of their first passes.
+    pub fn drain_points(&mut self) -> Vec<(Point, u64)> {
+        let mut passed = Vec::from_iter(self.passed().filter(|(_, count)| count.undrained > 0));
+        passed.sort_by_key(|(_, count)| count.rank);
+        let drain =
+            |(point, count): (Point, &mut Count)| (point, std::mem::take(&mut count.undrained));
+        passed.into_iter().map(drain).collect()
+    }
+
+    fn passed(&mut self) -> impl Iterator<Item = (Point, &mut Count)> {
+        self.counts.iter_mut().flat_map(|(paths, counts)| {
+            let kinds = OperationKind::ALL.into_iter().zip(counts);
+            kinds.flat_map(move |(kind, sides)| {
+                let sides = Side::ALL.into_iter().zip(sides);
+                sides
+                    .filter(|(_, count)| count.total > 0)
+                    .map(move |(side, count)| {
+                        let point = Point {
+                            masked_paths: paths.clone(),
+                            kind,
+                            side,
+                        };
+                        (point, count)
+                    })
+            })
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn draining_returns_the_new_passes_in_their_order() {
+        let mut trace = Trace::default();
+        let mut drain_after = |paths: &[&str]| {
+            for path in paths {
+                let (kind, label) = (OperationKind::Sync, Label::new(&[path.into()]));
+                trace.record(Side::After, &Operation { kind, label });
+            }
+            let drained = trace.drain_points().into_iter();
+            Vec::from_iter(drained.map(|(point, count)| format!("{count} {point}")))
+        };
+        assert_eq!(
+            drain_after(&["x", "y", "x"]),
+            ["2 after sync x", "1 after sync y"]
+        );
+        assert_eq!(
+            drain_after(&["z", "x"]),
+            ["1 after sync z", "1 after sync x"]
+        );
+        assert_eq!(drain_after(&[]), [""; 0]);
+    }
 
     #[test]
     fn memory_is_bounded_however_many_names_a_store_uses() {

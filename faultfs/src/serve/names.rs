@@ -132,7 +132,7 @@ impl Served {
         let journaled = description.map(|description| (description, self.retain(to)));
 
         let mut tree = self.tree.lock();
-        let (moved, is_replacing) = (tree.named(source), tree.named(target).is_some());
+        let moved = tree.named(source);
         if flags.is_empty() {
             fs::rename(&old, &new)?;
         } else {
@@ -144,19 +144,11 @@ impl Served {
         } else {
             tree.renamed(source, target);
         }
-        let content = moved.and_then(|moved| tree.content(moved));
         drop(tree);
 
         let Some((description, replaced)) = journaled else {
             return Ok(());
         };
-        // This is ext4's `auto_da_alloc`.
-        if is_replacing
-            && self.filesystem() == Some(Filesystem::Ordered)
-            && let Some(content) = content
-        {
-            content.lock().unsynced.write_back();
-        }
         let is_directory = |path| fs::symlink_metadata(path).is_ok_and(|found| found.is_dir());
         self.record(replaced.and_then(|replaced| {
             let (from, to) = (entry(from), entry(to));

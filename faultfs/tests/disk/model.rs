@@ -113,9 +113,6 @@ impl Model {
         let open = || OpenOptions::new().append(true).open(&path).unwrap();
         match random.random_range(0..14) {
             0..3 if replaced != Some(id) && fs::rename(&path, &other_path).is_ok() => {
-                if is_file && replaced.is_some() && self.is_ordered() {
-                    self.write_back(id);
-                }
                 self.name(id, &[(entry, None), (other, Some(id))]);
             }
             3 if fs::hard_link(&path, &other_path).is_ok() => self.name(id, &[(other, Some(id))]),

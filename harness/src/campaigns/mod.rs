@@ -7,6 +7,7 @@
 //! | [`tune`] | runs where the answer could still change | a line of each run |
 //! | [`shrink`] | smaller versions of a run that failed | a line of each run |
 //! | [`bisect`] | one test with several versions of a store | a line of each run |
+//! | `explore` | rounds of crashes at file operations | a line of each round and each finding |
 //! | [`compare`] | two variants in turns | a line of each round |
 //!
 //! [`merge`] puts those together of which several machines made a [`part`] each. A run counts once its line is on the disk:
@@ -14,6 +15,7 @@
 
 pub mod bisect;
 pub mod compare;
+pub(crate) mod explore;
 pub mod merge;
 pub mod part;
 pub mod shrink;

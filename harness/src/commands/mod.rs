@@ -10,6 +10,7 @@ pub(crate) mod completions;
 pub(crate) mod convert;
 pub(crate) mod doctor;
 pub(crate) mod evidence;
+pub(crate) mod explore;
 pub(crate) mod gc;
 pub(crate) mod gen_history;
 pub(crate) mod heal;

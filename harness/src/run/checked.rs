@@ -1,12 +1,13 @@
 //! Everything that can be refused is refused here, by name, before anything is started.
 
-use super::plan::plan;
+use super::plan::{OTHER_FAULTS_TIME, plan};
 use super::program::{self, Binary};
 use super::{crash_points, filesystem, machines, upgrade, workload};
 use crate::exit::{Failure, Result};
 use crate::spec::repeat::Repeat;
 use crate::spec::{Setting, Size, Span, Spec};
 use itertools::Itertools;
+use nemesis::explore::Explorer;
 use nemesis::{Kind, Surroundings};
 use results::Program;
 use std::collections::BTreeMap;
@@ -35,6 +36,49 @@ pub struct Checked {
     /// Why the others of the usual faults can't be had.
     missing: Vec<String>,
     pub(super) binary: Binary,
+    /// Present if the run is a round of an exploration.
+    pub(super) explorer: Option<Arc<Explorer>>,
+}
+
+/// Like [`check`], for the rounds of an exploration.
+pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
+    // Of the usual faults, rounds take those that are possible. The others are drawn without regard to the round's length.
+    let nemesis = if spec.nemesis == Spec::default().nemesis {
+        Vec::new()
+    } else {
+        spec.nemesis
+    };
+    let time = spec.time;
+    let mut checked = check(
+        Spec {
+            nemesis,
+            time: OTHER_FAULTS_TIME,
+            stretch: None,
+            ..spec
+        },
+        binary,
+    )?;
+    (checked.spec.time, checked.spec.stretch) = (time, spec.stretch);
+    if checked.system.servers().is_none() {
+        return Err(Failure::usage(format!(
+            "system {} has no servers to explore",
+            checked.spec.system
+        )));
+    }
+    let mut place = place(&checked.spec, wanted(&checked.spec)?);
+    let environment = super::session::choose(&checked)?;
+    if environment.name == "loopback" {
+        place.no_disks.get_or_insert(format!(
+            "the environment is loopback ({}), and {NO_DISKS}",
+            environment.why
+        ));
+    }
+    match place.no_disks {
+        Some(why) => Err(Failure::usage(format!(
+            "an exploration needs faulty disks, but {why}. `shakedown doctor` says how to get them"
+        ))),
+        None => Ok(checked),
+    }
 }
 
 /// Checks everything that can be checked without touching anything. All that make runs or only print what they would
@@ -146,6 +190,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         any_faults,
         missing,
         binary,
+        explorer: None,
     })
 }
 
@@ -243,6 +288,15 @@ impl Checked {
         let (had, more) = nemesis::available(&kinds, &place, self.system.as_ref());
         missing.extend(more);
         Ok((had, missing))
+    }
+
+    /// Returns those of these kinds of fault that are possible in this environment.
+    pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
+        let place = Surroundings {
+            name: environment.to_owned(),
+            ..place(&self.spec, wanted(&self.spec)?)
+        };
+        Ok(nemesis::available(kinds, &place, self.system.as_ref()).0)
     }
 
     /// All settings that the servers are told: those of the spec, and the defaults of the others.

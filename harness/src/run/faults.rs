@@ -90,8 +90,23 @@ pub async fn run(
         changing: changing.map(|fault| fault.number).collect(),
     };
     let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
-    let summary =
-        nemesis::run_supervised(plan, &context, &journal, stop, &mut observer, supervisor).await;
+    let summary = match &prepared.explorer {
+        Some(explorer) => {
+            nemesis::runner::explore(
+                explorer,
+                plan,
+                &context,
+                &journal,
+                stop,
+                &mut observer,
+                supervisor,
+            )
+            .await
+        }
+        None => {
+            nemesis::run_supervised(plan, &context, &journal, stop, &mut observer, supervisor).await
+        }
+    };
     recovery.nemesis_has_finished();
     Ok(summary)
 }
@@ -118,6 +133,21 @@ pub fn keep_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder)
         .0
         .max(std::time::Duration::from_millis(last_ms + 1));
     Ok(std::fs::write(folder.path().join(REPLAY), replay.yaml()?).context(REPLAY)?)
+}
+
+/// Makes the faults that an exploration has chosen the schedule of its round, which can then be repeated and shrunk like any run.
+pub fn adopt_schedule(stored: &mut Stored, summary: &nemesis::Summary) {
+    let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
+    let spec = &mut stored.spec;
+    spec.time.0 = spec
+        .time
+        .0
+        .max(std::time::Duration::from_secs(last_ms / 1_000 + 1));
+    (spec.schedule, spec.nemesis) = (summary.replay.clone(), Vec::new());
+    let plan = nemesis::Plan::of(0, spec.nodes, spec.time.0, &spec.schedule);
+    stored.run.nemesis = plan.kinds().iter().map(ToString::to_string).collect();
+    stored.run.faults_asked = plan.faults.len() as u32;
+    stored.run.not_exercised = super::record::left_out(&plan, &[]);
 }
 
 /// Has the command that repeats a run wait for those states, if they were kept.
@@ -156,6 +186,10 @@ impl nemesis::Observer for Notes {
 
     fn postpones(&mut self) -> Option<String> {
         self.company.recovery.postponement()
+    }
+
+    fn has_verified(&mut self) -> bool {
+        self.company.recovery.has_verified()
     }
 
     fn unexpected_exit(&mut self, exit: &nemesis::UnexpectedExit) {

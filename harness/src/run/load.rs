@@ -200,9 +200,10 @@ impl<'a> Underway<'a> {
             let summary = faults::run(self.prepared, self.folder, context, company, stop).await;
             // A run whose plan ends early, or that has none, lasts as long as it was asked to; unless nobody could know
             // how long its pauses are.
-            let least = match self.prepared.plan.paces_itself() {
-                true => clock.now(),
-                false => spec.time.nanos(),
+            let least = if self.prepared.plan.paces_itself() || self.prepared.explorer.is_some() {
+                clock.now()
+            } else {
+                spec.time.nanos()
             };
             tokio::select! {
                 () = tokio::time::sleep_until(clock.instant(least)) => {}
@@ -229,7 +230,11 @@ impl<'a> Underway<'a> {
         self.stored.keep(self.folder).await?;
         let summary = summary?;
         loaded?;
-        faults::keep_replay(self.stored, &summary, self.folder)?;
+        if self.prepared.explorer.is_some() {
+            faults::adopt_schedule(self.stored, &summary);
+        } else {
+            faults::keep_replay(self.stored, &summary, self.folder)?;
+        }
         Ok(summary)
     }
 

@@ -1,10 +1,28 @@
 //! The seed of a run, and its plan of faults.
 
 use crate::exit::{Failure, Result};
-use crate::spec::Spec;
+use crate::spec::{Span, Spec};
 use nemesis::schedule::Schedule;
 use nemesis::{Kind, Plan};
 use std::time::Duration;
+
+/// The other faults of an exploration are drawn as for a run of this length, and taken one by one.
+pub(super) const OTHER_FAULTS_TIME: Span = Span(Duration::from_secs(120));
+
+/// Returns the plan of an exploration's round: its length, and the faults to mix in.
+pub(super) fn other_faults(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
+    let time = Span(OTHER_FAULTS_TIME.0 * spec.stretch.unwrap_or(1));
+    let mut plan = plan(
+        &Spec {
+            time,
+            ..spec.clone()
+        },
+        kinds,
+        seed,
+    )?;
+    plan.duration_ms = spec.time.millis();
+    Ok(plan)
+}
 
 /// The plan of faults: the spec's own, or that of the seed. One that can't be followed is refused.
 pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {

@@ -7,6 +7,7 @@ use crate::progress::Progress;
 use crate::spec::Spec;
 use crate::watch::requests::Requests;
 use futures::future::try_join_all;
+use nemesis::explore::Explorer;
 use nemesis::{Clock, Context, Kind, Plan, ProcessJournal};
 use std::ops::Range;
 use std::path::Path;
@@ -16,6 +17,7 @@ use testbed::doctor::Choice;
 use testbed::{Environment, NodeId, environments};
 use workloads::Workload;
 
+pub(crate) use super::checked::check_explorable;
 pub use super::checked::{Checked, check, wanted};
 pub use super::plan::{fresh_seed, plan};
 
@@ -34,6 +36,8 @@ pub struct Prepared {
     pub(super) binary: Binary,
     /// Why some of the usual faults can't be had.
     pub(super) missing: Vec<String>,
+    /// Present if the run is a round of an exploration. `plan` then has only the faults that are mixed in.
+    pub(super) explorer: Option<Arc<Explorer>>,
 }
 
 impl Checked {
@@ -45,7 +49,7 @@ impl Checked {
         dir: &Path,
         progress: &Progress,
     ) -> Result<Prepared> {
-        let (kinds, missing) = self.faults_in(&choice.name)?;
+        let (mut kinds, missing) = self.faults_in(&choice.name)?;
         for fault in &missing {
             progress.note(&format!("left out, since it can't be had here: {fault}"));
         }
@@ -53,6 +57,7 @@ impl Checked {
             mut spec,
             system,
             binary,
+            explorer,
             ..
         } = self;
         let most = (spec.rate as f64 * spec.time.0.as_secs_f64()) as u64;
@@ -71,7 +76,12 @@ impl Checked {
         if !prefill::takes_texts(system.as_ref()) && spec.background.take().is_some() {
             progress.note("background: left out, since this system can't be told to write texts");
         }
-        let plan = plan(&spec, &kinds, seed)?;
+        let plan = match explorer {
+            Some(_) => super::plan::other_faults(&spec, &kinds, seed)?,
+            None => plan(&spec, &kinds, seed)?,
+        };
+        // An exploration needs faulty disks, whatever its other faults are.
+        kinds.extend(explorer.as_ref().map(|_| Kind::DiskError));
         let workload = workload::by_names(&spec.workloads)?;
         // With a workload of its own: that of the run remembers what it has made.
         let load = workloads::simulate::operations(workload::by_names(&spec.workloads)?.as_ref());
@@ -104,6 +114,7 @@ impl Checked {
             choice,
             binary,
             missing,
+            explorer,
         })
     }
 }

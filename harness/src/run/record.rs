@@ -100,7 +100,7 @@ impl Prepared {
 }
 
 /// The kinds of fault that a plan does without, in a sentence, and why some of them can't be had.
-fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
+pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
     let planned = plan.kinds();
     let kinds = Kind::ALL.iter().filter(|kind| !planned.contains(kind));
     let names = kinds.map(|kind| kind.name()).join(", ");

@@ -9,9 +9,11 @@ use crate::exit::{At as _, Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::spec::Spec;
+use nemesis::explore::Explorer;
 use results::Folder;
 use results::hold::Hold;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use testbed::doctor::{self, Choice};
 use testbed::netns::{self, Entered};
 use tokio::runtime::Runtime;
@@ -118,8 +120,26 @@ impl Session {
         binary: Option<PathBuf>,
         runs: &Path,
     ) -> Result<Judged> {
+        self.run_with(spec, seed, binary, runs, &self.progress, None)
+            .await
+    }
+
+    /// Like [`Self::run`], with its own progress. With an explorer, the run is a round of its search.
+    pub(crate) async fn run_with(
+        &self,
+        spec: Spec,
+        seed: u64,
+        binary: Option<PathBuf>,
+        runs: &Path,
+        progress: &Progress,
+        explorer: Option<Arc<Explorer>>,
+    ) -> Result<Judged> {
         // Whatever can be refused is refused before there is a folder.
-        let checked = prepare::check(spec, binary)?;
+        let mut checked = match explorer {
+            Some(_) => prepare::check_explorable(spec, binary)?,
+            None => prepare::check(spec, binary)?,
+        };
+        checked.explorer = explorer;
         let folder = Folder::create(runs, &checked.spec.name, seed)?;
         // Until it is judged, nobody may remove it.
         let _hold = Hold::take(folder.path())?;
@@ -131,12 +151,11 @@ impl Session {
             why = self.choice.why,
             "run begins"
         );
-        self.progress
-            .note(&format!("seed {seed}, run {}", folder.path().display()));
+        progress.note(&format!("seed {seed}, run {}", folder.path().display()));
         let nodes = folder.path().join("nodes");
         let prepared = checked
-            .prepare(seed, self.choice.clone(), &nodes, &self.progress)
+            .prepare(seed, self.choice.clone(), &nodes, progress)
             .await?;
-        super::test(prepared, folder, &self.progress, &self.interrupt).await
+        super::test(prepared, folder, progress, &self.interrupt).await
     }
 }

@@ -1,6 +1,8 @@
-//! Arms a crash point on several disks, and finds the one that freezes first.
+//! Arms crash points on several disks, and finds the one that freezes first.
 
-use crate::{Context, Result, disks};
+use super::REACHED_BY;
+use crate::servers::{STATE_LIMIT, Servers};
+use crate::{Aim, Context, Result, disks};
 use futures::future::try_join_all;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,34 +14,63 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Number of points that are suggested when the armed one was not reached.
 const SUGGESTIONS: usize = 5;
 
-/// A crash point, and the nodes on which it is armed.
+/// The nodes on which crash points are armed.
 pub(crate) struct Trap<'c> {
     ctx: &'c Context,
-    pub point: Point,
     armed: Vec<NodeId>,
 }
 
 impl<'c> Trap<'c> {
-    pub fn new(ctx: &'c Context, point: Point) -> Self {
+    pub fn new(ctx: &'c Context) -> Self {
         let armed = Vec::new();
-        Self { ctx, point, armed }
+        Self { ctx, armed }
     }
 
-    /// Arms the point on exactly these nodes. Other disks resume if they are frozen.
-    pub async fn arm_only(&mut self, nodes: &[NodeId]) -> Result<()> {
+    /// Disarms all nodes but these. Their disks resume if they are frozen.
+    pub async fn keep_only(&mut self, nodes: &[NodeId]) -> Result<()> {
         let mut result = Ok(());
         for node in self.armed.extract_if(.., |node| !nodes.contains(node)) {
             // One unreachable disk must not leave the others frozen.
             result = result.and(disks::act(self.ctx, &node, PointAction::Resume).await);
         }
+        result
+    }
+
+    /// Arms the point on those of these nodes that are not armed yet, and disarms all others.
+    pub async fn arm_only(&mut self, nodes: &[NodeId], point: &Point) -> Result<()> {
+        let result = self.keep_only(nodes).await;
         for node in nodes {
             if !self.armed.contains(node) {
-                let (disk, points) = (disks::of(self.ctx, node)?, [self.point.clone()]);
-                self.armed.push(node.clone());
-                disks::order(&disk, move |disk| disk.arm(&points)).await??;
+                self.arm(node, vec![point.clone()]).await?;
             }
         }
         result
+    }
+
+    /// Arms these points on one more node.
+    pub async fn arm(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
+        let disk = disks::of(self.ctx, node)?;
+        self.armed.push(node.clone());
+        Ok(disks::order(&disk, move |disk| disk.arm(&points)).await??)
+    }
+
+    /// Arms all points but these on one more node.
+    pub async fn arm_all_except(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
+        let disk = disks::of(self.ctx, node)?;
+        self.armed.push(node.clone());
+        Ok(disks::order(&disk, move |disk| disk.arm_all_except(&points)).await??)
+    }
+
+    /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and notes that in its aim.
+    pub async fn close(&mut self, aim: &mut Aim, reached_by: &NodeId, point: &Point) -> Result<()> {
+        let nodes = [&aim.nodes[..], std::slice::from_ref(reached_by)].concat();
+        self.arm_only(&nodes, point).await?;
+        // An earlier fault may still be starting some of these servers.
+        let started = || async { Servers::of(self.ctx, &nodes) };
+        crate::until(STATE_LIMIT, POLL_INTERVAL, started).await?;
+        aim.shape
+            .insert(REACHED_BY.into(), reached_by.as_str().into());
+        Ok(())
     }
 
     /// Returns the node that has been frozen longest, if any is.
@@ -63,7 +94,7 @@ impl<'c> Trap<'c> {
     }
 
     /// Explains that the point was not reached, and lists the most similar ones that any disk has passed.
-    pub async fn explain_miss(&self, within: Duration) -> Result<String> {
+    pub async fn explain_miss(&self, point: &Point, within: Duration) -> Result<String> {
         let mut seen: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for node in self.ctx.node_ids() {
             let disk = disks::of(self.ctx, &node)?;
@@ -72,7 +103,7 @@ impl<'c> Trap<'c> {
                 counts.push(format!("{node}: {count}"));
             }
         }
-        let wanted = self.point.to_string();
+        let wanted = point.to_string();
         let mut seen = Vec::from_iter(seen);
         seen.sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&wanted, name)));
         let similar = seen.iter().take(SUGGESTIONS);

@@ -1,9 +1,9 @@
 //! The form in which schedules contain [`Details`].
 //!
-//! [`When`] cannot get new fields without breaking struct literals, so `when.file` is kept in [`Details::unknown`], under a
-//! key of its own. These types move it there and back.
+//! [`When`] cannot get new fields without breaking struct literals, so `when.file` and `when.on` are kept in
+//! [`Details::unknown`], under keys of their own. These types move them there and back.
 
-use super::{Details, WHEN_FILE};
+use super::{Details, WHEN_FILE, WHEN_ON};
 use crate::{Target, When};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -38,6 +38,8 @@ struct WrittenWhen {
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    on: Option<Target>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     image_percent: Option<u64>,
@@ -58,6 +60,10 @@ impl From<WrittenDetails> for Details {
         let mut unknown = written.unknown;
         let when = written.when.map(|when| {
             unknown.extend(when.file.map(|file| (WHEN_FILE.to_owned(), file.into())));
+            unknown.extend(
+                when.on
+                    .map(|on| (WHEN_ON.to_owned(), serde_json::json!(on))),
+            );
             When {
                 log: when.log,
                 image_percent: when.image_percent,
@@ -85,8 +91,10 @@ impl From<WrittenDetails> for Details {
 impl From<Details> for WrittenDetails {
     fn from(details: Details) -> Self {
         let file = details.when_file().map(str::to_owned);
+        let on = details.when_on();
         let when = details.when.map(|when| WrittenWhen {
             file,
+            on,
             log: when.log,
             image_percent: when.image_percent,
             behind: when.behind,

@@ -17,9 +17,9 @@ const LOOK_PAUSE: Duration = Duration::from_millis(5);
 /// How often a target is drawn to find one that is free.
 const DRAWS: usize = 200;
 
-impl<'a> Run<'a> {
+impl Run<'_> {
     /// Waits until the fault in this place can begin, and takes its nodes. Nothing if it has failed, or the run is to stop.
-    pub(super) async fn aim(&self, group: &Group<'a>, place: usize) -> Result<Option<Aim>> {
+    pub(super) async fn aim(&self, group: &Group<'_>, place: usize) -> Result<Option<Aim>> {
         let fault = &group.faults[place];
         let fail = |why: String| async move {
             self.last_hit.lock().clear();

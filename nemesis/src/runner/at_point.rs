@@ -4,13 +4,10 @@
 //! outrun it. When this module returns an aim, the disk that reached the point is still frozen.
 
 use super::group::Group;
-use super::{Go, Run, SETTLE_PAUSE, TURN_PAUSE};
-use crate::crash_point::REACHED_BY;
+use super::{Go, Run, SETTLE_PAUSE};
 use crate::crash_point::trap::Trap;
-use crate::servers::{STATE_LIMIT, Servers};
 use crate::{Aim, Error, PlannedFault, Result, Target, View, disks};
 use futures::future::join_all;
-use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::{Point, PointAction};
@@ -19,20 +16,20 @@ use tokio::time::{Instant, sleep};
 /// Interval at which roles are looked up again while the point is armed.
 const ROLE_INTERVAL: Duration = Duration::from_millis(100);
 
-impl<'a> Run<'a> {
-    /// Waits until a node reaches the point, and takes the fault's nodes. Returns `None` if the fault has failed or the run
-    /// is to stop.
+impl Run<'_> {
+    /// Waits until a node reaches the point, and takes the fault's nodes. Returns `None` if the fault has failed or is left
+    /// out, or the run is to stop.
     pub(super) async fn aim_at_point(
         &self,
-        group: &Group<'a>,
+        group: &Group<'_>,
         place: usize,
         point: Point,
     ) -> Result<Option<Aim>> {
         self.until(|| group.may_arm(place)).await;
-        let mut trap = Trap::new(self.ctx, point);
-        let result = self.await_point(group, place, &mut trap).await;
+        let mut trap = Trap::new(self.ctx);
+        let result = self.await_point(group, place, &point, &mut trap).await;
         if !matches!(result, Ok(Some(_)))
-            && let Err(error) = trap.arm_only(&[]).await
+            && let Err(error) = trap.keep_only(&[]).await
         {
             tracing::warn!(%error, "cannot disarm a crash point");
         }
@@ -51,18 +48,21 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let resume = |node| disks::act(self.ctx, node, PointAction::Resume);
-        let results = join_all(aim.nodes.iter().map(resume)).await;
+        let reached_by = aim.reached_by();
+        let results = join_all(aim.nodes.iter().chain(&reached_by).map(resume)).await;
         results.into_iter().collect()
     }
 
     async fn await_point(
         &self,
-        group: &Group<'a>,
+        group: &Group<'_>,
         place: usize,
+        point: &Point,
         trap: &mut Trap<'_>,
     ) -> Result<Option<Aim>> {
         let fault = &group.faults[place];
-        let within = fault.details.when.clone().unwrap_or_default().within();
+        let when = fault.details.when.clone().unwrap_or_default();
+        let within = when.within();
         let look = || async { View::without(self.ctx, &group.down()).await };
         let mut view = match place {
             0 => group.before.clone(),
@@ -72,7 +72,7 @@ impl<'a> Run<'a> {
         loop {
             let (mut named, ordered) = self.name_targets(group, place, &view, None);
             let mut candidates = self.candidates(&named, &ordered)?;
-            trap.arm_only(&candidates).await?;
+            trap.arm_only(&candidates, point).await?;
             group.note_armed(place);
             self.until(|| group.may_begin(place)).await;
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + within);
@@ -80,7 +80,10 @@ impl<'a> Run<'a> {
                 return Ok(None);
             }
             if Instant::now() >= deadline && trap.first_frozen().await?.is_none() {
-                return Err(Error::Failed(trap.explain_miss(within).await?));
+                if when.optional {
+                    return Ok(None);
+                }
+                return Err(Error::Failed(trap.explain_miss(point, within).await?));
             }
             let refresh = async {
                 sleep(ROLE_INTERVAL).await;
@@ -97,15 +100,11 @@ impl<'a> Run<'a> {
                     }
                 },
             };
-            named.target = Target::Nodes(victims(&named, &candidates, &node));
+            named.target = victims(&named, &candidates, &node);
             match self.draw(group, place, &named, &ordered) {
                 Ok(mut aim) => {
-                    trap.arm_only(&aim.nodes).await?;
-                    // An earlier fault may still be starting some of these servers.
-                    let started = || async { Servers::of(self.ctx, &aim.nodes) };
-                    crate::until(STATE_LIMIT, TURN_PAUSE, started).await?;
-                    aim.shape.insert(REACHED_BY.into(), json!(node));
-                    let seen = format!("{node} reached `{}`", trap.point);
+                    trap.close(&mut aim, &node, point).await?;
+                    let seen = format!("{node} reached `{point}`");
                     self.begin(group, place, Instant::now(), &view, &mut aim, Some(seen));
                     return Ok(Some(aim));
                 }
@@ -113,7 +112,7 @@ impl<'a> Run<'a> {
                 // Another fault has one of the nodes, so this occurrence of the point passes.
                 Err(_) => {
                     candidates.retain(|other| *other != node);
-                    trap.arm_only(&candidates).await?;
+                    trap.keep_only(&candidates).await?;
                     sleep(SETTLE_PAUSE).await;
                 }
             }
@@ -123,8 +122,13 @@ impl<'a> Run<'a> {
     /// Returns the nodes on which the point is armed.
     fn candidates(&self, fault: &PlannedFault, view: &View) -> Result<Vec<NodeId>> {
         let mut nodes = view.nodes();
-        match (&fault.target, view.leader()) {
+        let on = fault.details.when_on();
+        match (on.as_ref().unwrap_or(&fault.target), view.leader()) {
             (Target::Matched | Target::One, _) => {}
+            (Target::Same | Target::Others, _) if on.is_some() => {
+                let last_hit = self.last_hit.lock();
+                nodes.retain(|node| last_hit.contains(node) == (on == Some(Target::Same)));
+            }
             (Target::Leader | Target::Follower, _) if !view.tells_leader() => {}
             (Target::Leader | Target::Follower, None) => nodes.clear(),
             (Target::Leader, Some(leader)) => nodes.retain(|node| node == leader),
@@ -135,15 +139,18 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Returns the nodes that a fault hits when `reached_by`, one of the `candidates`, has reached its point.
-fn victims(fault: &PlannedFault, candidates: &[NodeId], reached_by: &NodeId) -> Vec<NodeId> {
+/// Returns whom a fault hits when `reached_by`, one of the `candidates`, has reached its point.
+fn victims(fault: &PlannedFault, candidates: &[NodeId], reached_by: &NodeId) -> Target {
+    if fault.details.when_on().is_some() && fault.target != Target::Matched {
+        return fault.target.clone();
+    }
     let is_any_one = matches!(
         fault.target,
         Target::Matched | Target::One | Target::Leader | Target::Follower
     );
-    if is_any_one || fault.point_action() != Some(PointAction::Crash) {
-        vec![reached_by.clone()]
+    if is_any_one || fault.hits_operation() {
+        Target::Nodes(vec![reached_by.clone()])
     } else {
-        candidates.to_vec()
+        Target::Nodes(candidates.to_vec())
     }
 }

@@ -7,36 +7,58 @@ use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use std::time::Duration;
 use systems::USUALLY_ANSWERS;
 use testbed::NodeId;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// A fault that has begun, until it is healed.
-pub(super) struct Injection<'a> {
+pub(super) struct Injection {
     pub nemesis: Box<dyn Nemesis>,
-    pub fault: &'a PlannedFault,
+    pub fault: PlannedFault,
     pub aim: Aim,
 }
 
-impl Injection<'_> {
+impl Injection {
     fn record(&self, step: Step, effect: Effect) -> FaultRecord {
-        record(self.fault, &self.aim, step, effect)
+        record(&self.fault, &self.aim, step, effect)
     }
 }
 
-impl<'a> Run<'a> {
+impl Run<'_> {
     /// Returns the fault if it took effect and could not be healed.
     pub(super) async fn run_fault(
         &self,
-        group: &Group<'a>,
+        group: &Group<'_>,
         place: usize,
-    ) -> Result<Option<(Injection<'a>, Error)>> {
-        let (ctx, fault) = (self.ctx, &group.faults[place]);
+    ) -> Result<Option<(Injection, Error)>> {
+        let fault = &group.faults[place];
         let Some(aim) = self.aim(group, place).await? else {
             return Ok(None);
         };
-        let intention = Effect::now(ctx, aim.shape.clone());
+        let in_force = || group.reach(place, Stage::InForce);
+        let Some((begun, end)) = self.start(fault, aim, in_force).await? else {
+            return Ok(None);
+        };
+        // A stop ends the wait, not the healing.
+        if fault.kind.definition().lasts == Lasts::AsDrawn {
+            self.wait(end, Some(group)).await?;
+        }
+        self.until(|| group.may_heal(place)).await;
+        self.announce_healing(&begun).await?;
+        group.reach(place, Stage::Healing);
+        self.heal(begun, None).await
+    }
+
+    /// Injects a fault, and calls `in_force` as soon as it has taken effect. Returns it with the end of its planned duration,
+    /// or `None` if it has failed.
+    pub(super) async fn start(
+        &self,
+        fault: &PlannedFault,
+        aim: Aim,
+        in_force: impl FnOnce(),
+    ) -> Result<Option<(Injection, Instant)>> {
+        let intention = Effect::now(self.ctx, aim.shape.clone());
         let mut begun = Injection {
             nemesis: crate::of(fault),
-            fault,
+            fault: fault.clone(),
             aim,
         };
         self.note(&begun.record(Step::Intend, intention)).await?;
@@ -56,18 +78,18 @@ impl<'a> Run<'a> {
             }
         };
         self.summary.lock().effective += 1;
-        group.reach(place, Stage::InForce);
+        in_force();
         if let Some(seen) = begun.aim.shape.get(aiming::WHEN) {
             effect.proof.insert(aiming::WHEN.into(), seen.clone());
         }
-        let end = ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
+        let end = self.ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
         self.note(&begun.record(Step::Effective, effect)).await?;
+        Ok(Some((begun, end)))
+    }
 
-        // A stop ends the wait, not the healing.
-        if fault.kind.definition().lasts == Lasts::AsDrawn {
-            self.wait(end, Some(group)).await?;
-        }
-        self.until(|| group.may_heal(place)).await;
+    /// Records that a fault is about to be healed, and gives the servers the settings that it brings.
+    pub(super) async fn announce_healing(&self, begun: &Injection) -> Result<()> {
+        let (ctx, fault) = (self.ctx, &begun.fault);
         self.note(&begun.record(Step::Heal, Effect::nothing(ctx)))
             .await?;
         if !fault.settings.is_empty()
@@ -77,16 +99,23 @@ impl<'a> Run<'a> {
             // Refused before the run where it can be known.
             tracing::error!(fault = fault.number, %error, "servers keep their settings");
         }
-        group.reach(place, Stage::Healing);
-        self.heal(begun, None).await
+        Ok(())
+    }
+
+    /// Records that a fault could not be healed, and keeps it for another try.
+    pub(super) async fn leave_unhealed(&self, left: Injection, error: &Error) -> Result<()> {
+        self.fail(&left.fault, &left.aim, format!("not healed: {error}"))
+            .await?;
+        self.unhealed.lock().push(left);
+        Ok(())
     }
 
     /// Returns the fault if it is not healed. An error only when the journal can't be written.
     pub(super) async fn heal(
         &self,
-        mut begun: Injection<'a>,
+        mut begun: Injection,
         limit: Option<Duration>,
-    ) -> Result<Option<(Injection<'a>, Error)>> {
+    ) -> Result<Option<(Injection, Error)>> {
         let effect = match self.undo(begun.nemesis.as_mut(), limit).await {
             Ok(effect) => effect,
             Err(error) => return Ok(Some((begun, error))),

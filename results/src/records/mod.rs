@@ -2,6 +2,7 @@
 
 pub mod campaign;
 pub mod diagnosis;
+pub mod explore;
 pub mod folder;
 pub mod hold;
 pub mod lines;

@@ -9,6 +9,7 @@ pub mod compare;
 pub mod document;
 mod effects;
 pub mod explanation;
+pub mod explore;
 pub mod junit;
 pub mod plots;
 pub mod run;

@@ -54,6 +54,9 @@ enum Method {
     Activity,
     Points,
     Arm(Vec<Point>),
+    ArmAllExcept(Vec<Point>),
+    DrainPoints,
+    UnsyncedFiles,
     Frozen,
     Act(PointAction),
     SetFilesystem(Filesystem, u64),
@@ -133,6 +136,9 @@ impl AgentDisk {
             Method::Activity => json!(disk.activity()?),
             Method::Points => json!(disk.points()?),
             Method::Arm(points) => json!(disk.arm(&points)?),
+            Method::ArmAllExcept(points) => json!(disk.arm_all_except(&points)?),
+            Method::DrainPoints => json!(disk.drain_points()?),
+            Method::UnsyncedFiles => json!(disk.unsynced_files()?),
             Method::Frozen => json!(disk.frozen()?),
             Method::Act(action) => json!(disk.act(action)?),
             Method::SetFilesystem(filesystem, seed) => {
@@ -296,6 +302,18 @@ impl Disk for RemoteDisk {
 
     fn arm(&self, points: &[Point]) -> Result<()> {
         self.call(Method::Arm(points.to_vec()))
+    }
+
+    fn arm_all_except(&self, points: &[Point]) -> Result<()> {
+        self.call(Method::ArmAllExcept(points.to_vec()))
+    }
+
+    fn drain_points(&self) -> Result<Vec<(Point, u64)>> {
+        self.call(Method::DrainPoints)
+    }
+
+    fn unsynced_files(&self) -> Result<Vec<(String, bool)>> {
+        self.call(Method::UnsyncedFiles)
     }
 
     fn frozen(&self) -> Result<Option<Freeze>> {

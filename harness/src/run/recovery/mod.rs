@@ -10,9 +10,11 @@
 //! | [`fault_state`] | whether a fault is in force, and what past faults excuse |
 //! | [`observer`] | what is measured on the servers |
 //! | [`progress`] | from the measurements of one server to recovered, advancing or stuck; no I/O |
+//! | [`acknowledged`] | whether acknowledged writes have survived the last fault |
 //! | [`invariants`] | what a sequence of status reports must never show; no I/O |
 //! | [`events`], [`verdict`] | the file, and the verdicts that follow from it |
 
+mod acknowledged;
 pub(super) mod events;
 mod fault_state;
 mod invariants;

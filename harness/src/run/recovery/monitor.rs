@@ -2,13 +2,13 @@
 
 mod conviction;
 
-use super::SECOND;
 use super::events::EventKind;
 use super::observer::Observer;
 use super::progress::{Cluster, Progress, Symptom};
 use super::task::{Control, Reporter};
+use super::{SECOND, acknowledged};
 use crate::exit::Result;
-use crate::run::replicas::{Comparison, LiveComparison};
+use crate::run::replicas::{Comparison, LiveComparison, Written};
 use itertools::Itertools;
 use nemesis::Context;
 use std::sync::atomic::Ordering;
@@ -32,8 +32,10 @@ const TIME_WAIT: u64 = 60 * SECOND;
 pub struct Settings {
     /// Maximum time from a server's start to its first response, as the store declares it.
     pub answers_within: u64,
-    /// Whether the user wrote the schedule, whose times a routine comparison must not shift.
+    /// Whether the faults have a schedule or an explorer, whose times a routine comparison must not shift.
     pub is_scheduled: bool,
+    /// Interval between measurements. An exploration waits for every one, so it has them more often.
+    pub tick: Duration,
 }
 
 pub struct Monitor<'a> {
@@ -42,6 +44,8 @@ pub struct Monitor<'a> {
     reporter: &'a Reporter,
     observer: Observer,
     comparison: Option<LiveComparison>,
+    /// Present while acknowledged writes are to be read back after each recovery.
+    ledgers: Option<Written>,
     servers: Vec<Server>,
     settings: Settings,
     /// The fault-free period that `servers` describes, and the last one in which replicas were compared.
@@ -90,6 +94,7 @@ impl<'a> Monitor<'a> {
         reporter: &'a Reporter,
         observer: Observer,
         comparison: Option<LiveComparison>,
+        ledgers: Option<Written>,
         settings: Settings,
     ) -> Self {
         Self {
@@ -104,6 +109,7 @@ impl<'a> Monitor<'a> {
             reporter,
             observer,
             comparison,
+            ledgers,
             settings,
             period: None,
             compared_period: 0,
@@ -126,7 +132,7 @@ impl<'a> Monitor<'a> {
             let period = self.control.fault_free_period();
             if period.is_none() && finishing.is_none() {
                 *self.control.postponement.lock() = None;
-                sleep(TICK).await;
+                sleep(self.settings.tick).await;
                 continue;
             }
             let cluster = self.measure(period).await?;
@@ -153,12 +159,17 @@ impl<'a> Monitor<'a> {
                 None => {
                     *self.control.postponement.lock() = self.postponement(now);
                     if let (true, Some(period)) = (all_recovered, period) {
-                        self.compare_replicas(period).await?;
+                        self.verify(period).await?;
                     }
                 }
             }
             let takes_long = !all_recovered && now >= self.free_since() + 2 * SECOND;
-            sleep(if takes_long { SLOW_TICK } else { TICK }).await;
+            sleep(if takes_long {
+                SLOW_TICK
+            } else {
+                self.settings.tick
+            })
+            .await;
         }
     }
 
@@ -305,15 +316,42 @@ impl<'a> Monitor<'a> {
             .then(|| "replicas are being compared".into())
     }
 
+    /// Checks the data of servers that have all recovered, once in each fault-free period.
+    async fn verify(&mut self, period: u32) -> Result<()> {
+        if period <= self.compared_period {
+            return Ok(());
+        }
+        self.compared_period = period;
+        let (ctx, ledgers) = (self.ctx, self.ledgers.clone());
+        let node = self
+            .observer
+            .leader()
+            .unwrap_or_else(|| self.servers[0].node.clone());
+        let read_back = async {
+            match &ledgers {
+                Some(written) => acknowledged::are_damaged(ctx, written, &node).await,
+                None => false,
+            }
+        };
+        let (compared, is_damaged) = tokio::join!(self.compare_replicas(period), read_back);
+        if is_damaged {
+            self.ledgers = None;
+            self.reporter
+                .announce("a ledger lacks an acknowledged write, or has one twice");
+        }
+        // After a violation, the run is about to stop.
+        if !self.reporter.has_announced() {
+            self.control
+                .verified_period
+                .store(period, Ordering::Relaxed);
+        }
+        compared
+    }
+
     async fn compare_replicas(&mut self, period: u32) -> Result<()> {
-        let Some(comparison) = self
-            .comparison
-            .as_mut()
-            .filter(|_| period > self.compared_period)
-        else {
+        let Some(comparison) = self.comparison.as_mut() else {
             return Ok(());
         };
-        self.compared_period = period;
         let control = self.control;
         let outcome = tokio::select! {
             outcome = comparison.compare(&control.is_confirming_divergence) => outcome,

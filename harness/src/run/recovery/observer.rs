@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use systems::Client;
 use systems::last_words::{self, Severity};
-use testbed::{Node, Process};
+use testbed::{Node, NodeId, Process};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The cluster counts as committing, and a server as serving, for this long after the last sign of it.
@@ -109,6 +109,10 @@ impl Observer {
         let key = || Key::Int(0);
         let reads = [Op::Read { key: key() }, Op::List { key: key() }];
         reads.iter().any(|read| self.ctx.system.supports_own(read))
+    }
+
+    pub fn leader(&self) -> Option<NodeId> {
+        self.recent.leader().map(NodeId::new)
     }
 
     /// Returns what a position counts, for messages.

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use results::Folder;
 use results::lines::Lines;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -27,6 +27,8 @@ pub struct Control {
     pub(super) faults: Mutex<FaultState>,
     pub(super) postponement: Mutex<Option<String>>,
     pub(super) is_confirming_divergence: AtomicBool,
+    /// The last fault-free period in which all servers had recovered and their data were checked.
+    pub(super) verified_period: AtomicU32,
     nemesis_has_finished: AtomicBool,
     /// Set when the load is over; true if the monitor is to hurry because the verdict no longer depends on it.
     pub(super) finishing: Mutex<Option<bool>>,
@@ -53,6 +55,11 @@ impl Control {
             return Some("replicas seem to differ".into());
         }
         self.postponement.lock().clone()
+    }
+
+    /// Returns whether all servers have recovered from the last fault, and their data have been checked.
+    pub fn has_verified(&self) -> bool {
+        self.fault_free_period() == Some(self.verified_period.load(Ordering::Relaxed))
     }
 
     /// Has the monitor take over the restarting of servers.
@@ -94,11 +101,23 @@ impl RecoveryMonitor {
         // A plan that paces itself measures recovery times, which the reads of a comparison would disturb.
         let spec = &prepared.spec;
         let compares = spec.compare_replicas && spec.nodes > 1 && !prepared.plan.paces_itself();
-        let comparison = compares.then(|| LiveComparison::new(ctx.clone(), written));
+        let comparison = compares.then(|| LiveComparison::new(ctx.clone(), written.clone()));
+        let may_take_back = prepared
+            .plan
+            .faults
+            .iter()
+            .any(|fault| fault.traits().takes_back);
+        let ledgers =
+            (spec.fail_fast && !may_take_back && !prepared.plan.paces_itself()).then_some(written);
         let probes = prepared.probes;
         let settings = Settings {
             answers_within: answers_within.as_nanos() as u64,
-            is_scheduled: !spec.schedule.is_empty(),
+            is_scheduled: !spec.schedule.is_empty() || prepared.explorer.is_some(),
+            tick: if prepared.explorer.is_some() {
+                TICK / 4
+            } else {
+                TICK
+            },
         };
         let (journal, shared) = (FaultJournal::create(folder.path())?, control.clone());
         let mut task = tokio::task::JoinSet::new();
@@ -106,7 +125,7 @@ impl RecoveryMonitor {
             let observer = Observer::new(ctx.clone(), recent.clone(), probes).await;
             let checks_status = !observer.has_several_logs;
             let mut invariants = Invariants::new(settings.answers_within);
-            let mut monitor = Monitor::new(&ctx, &shared, &reporter, observer, comparison, settings);
+            let mut monitor = Monitor::new(&ctx, &shared, &reporter, observer, comparison, ledgers, settings);
             tokio::select! {
                 watched = monitor.run() => watched?,
                 failure = supervise(&shared, &ctx, &journal) => return Err(failure),
@@ -148,16 +167,23 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
+    /// Announces a violation that another check will prove.
+    pub fn announce(&self, violation: &str) {
+        self.progress.note(&format!("violation: {violation}"));
+        self.violated.send_replace(true);
+    }
+
+    /// Returns whether any check has announced a violation.
+    pub fn has_announced(&self) -> bool {
+        *self.violated.borrow()
+    }
+
     pub fn record(&self, kind: EventKind) -> Result<()> {
         if let EventKind::Failed(finding)
         | EventKind::ReplicaDiverged(finding)
         | EventKind::StatusViolated(finding) = &kind
         {
-            self.progress.note(&format!(
-                "violation: {} {}",
-                finding.node, finding.description
-            ));
-            self.violated.send_replace(true);
+            self.announce(&format!("{} {}", finding.node, finding.description));
         }
         let time = self.clock.now();
         Ok(self.events.append(&Event { time, kind })?)

@@ -1,12 +1,16 @@
 //! The objects that the workload writes, as far as they can be read without changing them.
 
 use checker::store::{self, Shape};
-use checker::{Event, Key, Mop, Op};
+use checker::{Event, Key, Mop, Op, Phase};
 use nemesis::Clock;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use workloads::keys::LEDGER;
 use workloads::{Context, Generator, Next};
+
+/// Maximum number of lists whose acknowledged elements are remembered.
+const MAX_ACKNOWLEDGED_LISTS: usize = 24;
 
 /// A list or set sorts first: it keeps the trace of every write.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,11 +44,31 @@ pub(super) struct Writes {
 
 /// The objects that have been written so far. Clones share them.
 #[derive(Clone, Default)]
-pub struct Written(Arc<Mutex<BTreeMap<Object, Writes>>>);
+pub struct Written {
+    objects: Arc<Mutex<BTreeMap<Object, Writes>>>,
+    /// The acknowledged elements of the lists that were last appended to, the most recent last.
+    acknowledged: Arc<Mutex<Vec<(Key, BTreeSet<i64>)>>>,
+}
 
 impl Written {
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<Object, Writes>> {
-        self.0.lock()
+        self.objects.lock()
+    }
+
+    /// Returns the acknowledged elements of the most recently written lists of the ledgers.
+    pub fn acknowledged_appends(&self) -> Vec<(Key, BTreeSet<i64>)> {
+        self.acknowledged.lock().iter().rev().cloned().collect()
+    }
+
+    fn note_acknowledged(&self, key: &Key, element: i64) {
+        let mut lists = self.acknowledged.lock();
+        let known = lists.iter().position(|(other, _)| other == key);
+        let mut list = known.map_or_else(|| (key.clone(), BTreeSet::new()), |at| lists.remove(at));
+        list.1.insert(element);
+        lists.push(list);
+        if lists.len() > MAX_ACKNOWLEDGED_LISTS {
+            lists.remove(0);
+        }
     }
 }
 
@@ -72,6 +96,17 @@ impl<G: Generator> Generator for Noting<G> {
     }
 
     fn observe(&mut self, event: &Event) {
+        if let (
+            Op::Append {
+                key: key @ Key::Int(number),
+                value,
+            },
+            Phase::Ok(_),
+        ) = (&event.op, &event.phase)
+            && number / store::BLOCK == LEDGER / store::BLOCK
+        {
+            self.written.note_acknowledged(key, *value);
+        }
         self.generator.observe(event);
     }
 }

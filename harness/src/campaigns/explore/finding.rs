@@ -1,0 +1,138 @@
+//! Describes a finding from the run that failed: its last file operations, what was lost, and which sync is missing.
+
+use super::outcome;
+use super::scenario::Scenario;
+use crate::run::judge::Judged;
+use checker::history::faults::{FaultRecord, Step};
+use itertools::Itertools;
+use results::explore::Finding;
+use std::path::Path;
+
+/// Maximum number of files or operations that the sentence about a missing sync names.
+const MAX_NAMED: usize = 3;
+
+/// Returns what a run that failed shows of a scenario. `is_mildest`: the variants under milder conditions have passed.
+pub(super) fn describe(scenario: &Scenario, failed: &Judged, is_mildest: bool) -> Finding {
+    let mut finding = Finding::default();
+    let (symptom, reason) = outcome::symptoms(&failed.results)
+        .first()
+        .copied()
+        .unwrap_or(("", &failed.results.reason));
+    (finding.symptom, finding.reason) = (symptom.to_owned(), reason.to_owned());
+    (finding.steps, finding.conditions) = (scenario.describe(), scenario.conditions());
+    let hit = scenario.hits().next_back();
+    finding.site = hit.map(|hit| outcome::site(&hit.site));
+    finding.action = hit.map(|hit| hit.action.to_string());
+
+    let effective = || {
+        failed
+            .recorded
+            .faults
+            .iter()
+            .rev()
+            .filter(|record| record.step == Step::Effective)
+    };
+    let point = finding.site.as_ref().map(|site| site.point.as_str());
+    if let Some(record) =
+        effective().find(|record| point.is_some() && text(record, "point").as_deref() == point)
+    {
+        finding.last_operations = texts(record, "last_operations");
+        finding.operation = text(record, "operation");
+    }
+    let power_losses = scenario
+        .steps
+        .iter()
+        .filter(|(fault, _)| fault.kind == nemesis::Kind::PowerLoss);
+    let records = effective().filter(|record| record.kind == nemesis::Kind::PowerLoss.name());
+    for record in records.take(power_losses.count()) {
+        finding
+            .lost_operations
+            .splice(..0, texts(record, "lost_operations"));
+        finding
+            .unsynced_files
+            .splice(..0, texts(record, "unsynced_files"));
+    }
+    finding.missing_sync = missing_sync(&finding).filter(|_| is_mildest);
+    finding
+}
+
+/// Returns how often a run has injected the last fault of a scenario.
+pub(super) fn repetitions(scenario: &Scenario, judged: &Judged) -> u32 {
+    let steps = scenario.steps.len() as u32;
+    let effective = judged
+        .recorded
+        .faults
+        .iter()
+        .filter(|record| record.step == Step::Effective);
+    let repetitions = effective.filter_map(|record| (record.fault - 1).checked_div(steps));
+    repetitions.unique().count() as u32
+}
+
+/// Names what the power loss took, given that the store survives the same crash without that loss.
+fn missing_sync(finding: &Finding) -> Option<String> {
+    let without_node = |line: &str| {
+        line.split_once(": ")
+            .map_or(line, |(_, rest)| rest)
+            .to_owned()
+    };
+    let files = |state: &str| {
+        let files = finding
+            .unsynced_files
+            .iter()
+            .filter_map(|file| file.strip_suffix(state));
+        named(files.map(without_node))
+    };
+    match finding.conditions.as_str() {
+        "lost-data" => match (files(" (closed)"), files(" (open)")) {
+            (Some(closed), _) => Some(format!(
+                "fsync of {closed}, which had been written and closed without one"
+            )),
+            (None, Some(open)) => Some(format!(
+                "fsync of {open} before the store acknowledges or relies on what it wrote there"
+            )),
+            (None, None) => None,
+        },
+        "ordered" | "posix" => {
+            let operations = || {
+                finding
+                    .lost_operations
+                    .iter()
+                    .map(|line| without_node(line))
+            };
+            let directories = operations().filter_map(|operation| {
+                let directory = Path::new(operation.rsplit(' ').next()?)
+                    .parent()?
+                    .display()
+                    .to_string();
+                Some(if directory.is_empty() {
+                    ".".into()
+                } else {
+                    directory
+                })
+            });
+            Some(format!(
+                "fsync of the directory {} after {}",
+                named(directories)?,
+                named(operations())?
+            ))
+        }
+        _ => None,
+    }
+}
+
+fn named(names: impl Iterator<Item = String>) -> Option<String> {
+    let mut quoted = names
+        .unique()
+        .take(MAX_NAMED)
+        .map(|name| format!("`{name}`"));
+    Some(quoted.join(" or ")).filter(|text| !text.is_empty())
+}
+
+fn text(record: &FaultRecord, key: &str) -> Option<String> {
+    Some(record.proof.get(key)?.as_str()?.to_owned())
+}
+
+fn texts(record: &FaultRecord, key: &str) -> Vec<String> {
+    let list = record.proof.get(key).cloned().map(serde_json::from_value);
+    list.and_then(Result::ok).unwrap_or_default()
+}

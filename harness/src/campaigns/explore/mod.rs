@@ -1,0 +1,293 @@
+//! An exploration: rounds in which [`nemesis::explore`] crashes the store at every file operation that it sees.
+//!
+//! Each round is an ordinary run on a fresh cluster, with a directory, checks and a report of its own. A round ends at its first
+//! violation, which is then reduced to a finding by further runs.
+//!
+//! | module | job |
+//! |---|---|
+//! | `variation` | the settings, load and other faults that are drawn for a round |
+//! | `outcome` | from a checked round to its line, and to the episode that a violation is attributed to |
+//! | `scenario` | the faults of a finding, the spec that repeats them, and their milder variants |
+//! | `reduce` | the runs that find the mildest of those that still fails |
+//! | `finding` | the bug report |
+
+mod finding;
+mod outcome;
+mod reduce;
+mod scenario;
+mod variation;
+
+pub(crate) use variation::{base_spec, default_spec};
+
+use super::Unmade;
+use super::part::Part;
+use crate::exit::{Failure, Result};
+use crate::progress::Progress;
+use crate::run::judge::Judged;
+use crate::run::session::Session;
+use crate::run_store::remove_data;
+use crate::spec::{Span, Spec};
+use checker::Validity;
+use nemesis::explore::{Action, Explorer, Site};
+use results::amounts::several;
+use results::explore::{Entry, Exploration, Round, Store, Summary};
+use results::report::Document;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use systems::System;
+
+/// Length of a round's load, for a store without a `stretch`. A round is also at least so many times as long as it takes to
+/// deploy and check one.
+const ROUND_TIME: Duration = Duration::from_secs(20);
+const LOAD_PER_OVERHEAD: u32 = 5;
+/// No round begins with less time than this left.
+const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(crate) struct Search<'a> {
+    store: &'a Store,
+    header: Exploration,
+    spec: Spec,
+    /// The system's program, if not the one that this program carries.
+    binary: Option<PathBuf>,
+    session: &'a Session,
+    explorer: Arc<Explorer>,
+    entries: Vec<Entry>,
+    /// When the exploration would have begun if it had never been interrupted.
+    began: Instant,
+    /// The shortest time that a round has taken besides its load.
+    overhead: Option<Duration>,
+}
+
+/// Returns the header of a new exploration. The caller adds what the user has asked for.
+pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration {
+    use nemesis::explore::Phase;
+    let is_possible = |phase: &Phase| match phase {
+        Phase::Maintenance => !system.maintenance().is_empty(),
+        Phase::CatchUp => spec.nodes >= 3,
+        _ => true,
+    };
+    let mut header = Exploration::default();
+    header.name.clone_from(&spec.name);
+    (header.seed, header.nodes) = (seed, spec.nodes);
+    header.system = system.name().to_owned();
+    header.filesystem = spec
+        .filesystem()
+        .map(|level| level.name().to_owned())
+        .unwrap_or_default();
+    header.settings = spec.system_settings();
+    header.version = env!("CARGO_PKG_VERSION").to_owned();
+    header.started = jiff::Timestamp::now().to_string();
+    header.phases = Phase::ALL
+        .iter()
+        .filter(|phase| is_possible(phase))
+        .map(Phase::to_string)
+        .collect();
+    header
+}
+
+/// Writes the results and the report of an exploration into its directory, and returns the report.
+pub(crate) fn publish(store: &Store, summary: &Summary) -> Result<Document> {
+    let document = results::explore::document(summary, store.path());
+    store.write("results.json", &serde_json::to_string_pretty(summary)?)?;
+    store.write("report.html", &document.html())?;
+    Ok(document)
+}
+
+impl<'a> Search<'a> {
+    /// Continues from what the directory holds. The caller holds that directory.
+    pub fn open(store: &'a Store, binary: Option<PathBuf>, session: &'a Session) -> Result<Self> {
+        let (header, entries) = (store.header()?, store.lines()?);
+        let part: Option<Part> = header
+            .part
+            .as_deref()
+            .map(str::parse)
+            .transpose()
+            .map_err(Failure::usage)?;
+        let explorer = Explorer::new(move |site| {
+            let hash = workloads::seed::derive(0, &site.to_string());
+            part.is_none_or(|part| part.has(hash as usize))
+        });
+        let summary = Summary::new(&header, &entries);
+        for known in &summary.sites {
+            // What a later release has added is left to that release.
+            let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {
+                continue;
+            };
+            let tries = Action::ALL.map(|action| {
+                (
+                    action,
+                    known
+                        .actions
+                        .get(action.name())
+                        .map_or(0, |tally| tally.tried),
+                )
+            });
+            explorer.remember(site, tries.into_iter().filter(|(_, tries)| *tries > 0));
+        }
+        let now = Instant::now();
+        Ok(Self {
+            spec: Spec::read(&Store::spec(store.path()))?,
+            began: now
+                .checked_sub(Duration::from_secs_f64(summary.seconds))
+                .unwrap_or(now),
+            explorer: Arc::new(explorer),
+            overhead: None,
+            store,
+            header,
+            binary,
+            session,
+            entries,
+        })
+    }
+
+    /// Makes rounds until the time is over, and returns what they have shown.
+    pub async fn run(mut self) -> Result<Summary> {
+        let mut unmade = Unmade::default();
+        loop {
+            let summary = self.summary();
+            let left =
+                Duration::from_secs_f64(self.header.time_s).saturating_sub(self.began.elapsed());
+            let left = left.saturating_sub(self.overhead.unwrap_or_default());
+            let is_over = left < MIN_ROUND_TIME && !summary.rounds.is_empty()
+                || self.header.fail_fast && !summary.findings.is_empty()
+                || summary.rounds.last().is_some_and(|round| round.bypassed)
+                || self.session.interrupt().happened();
+            if is_over {
+                return Ok(summary);
+            }
+            let seed = variation::round_seed(&self.header, summary.rounds.len());
+            let began = Instant::now();
+            match self.round(seed, left, &summary).await {
+                Ok(()) => drop(unmade.is_too_much(true)),
+                // A store that cannot be deployed at all is the user's to mend.
+                Err(failure) if summary.injections == 0 || unmade.is_too_much(false) => {
+                    return Err(failure);
+                }
+                Err(failure) => {
+                    self.session
+                        .progress()
+                        .note(&format!("a round could not be made: {failure}"));
+                    let mut round = Round::default();
+                    (round.seed, round.seconds) = (seed, began.elapsed().as_secs_f64());
+                    round.reason = failure.to_string();
+                    self.explorer.take_round();
+                    self.append(Entry::Round(round))?;
+                }
+            }
+        }
+    }
+
+    fn summary(&self) -> Summary {
+        Summary::new(&self.header, &self.entries)
+    }
+
+    fn append(&mut self, entry: Entry) -> Result<()> {
+        self.store.append(&entry)?;
+        self.entries.push(entry);
+        Ok(())
+    }
+
+    async fn round(&mut self, seed: u64, left: Duration, before: &Summary) -> Result<()> {
+        let mut spec = variation::draw(
+            &self.spec,
+            self.binary.clone(),
+            self.session.environment(),
+            seed,
+            before.rounds.len(),
+        )?;
+        let usual = (ROUND_TIME * spec.stretch.unwrap_or(1))
+            .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
+        spec.time = Span::whole_seconds(usual.min(left).max(MIN_ROUND_TIME));
+        let (began, progress) = (Instant::now(), self.session.progress());
+        progress.phase("explore", &format!("round {}", before.rounds.len() + 1));
+        let run = self.run_once(spec.clone(), seed, Some(self.explorer.clone()));
+        let judged = tokio::select! {
+            judged = run => judged?,
+            never = self.show_progress(before) => never,
+        };
+        let log = self.explorer.take_round();
+        let load = Duration::from_nanos(
+            judged
+                .results
+                .marks
+                .load_end
+                .saturating_sub(judged.results.marks.load_start),
+        );
+        let overhead = began.elapsed().saturating_sub(load);
+        self.overhead = Some(self.overhead.map_or(overhead, |least| least.min(overhead)));
+
+        let sites = outcome::sites(&log, &self.explorer);
+        let last_sites = self
+            .entries
+            .iter()
+            .rfind(|entry| matches!(entry, Entry::Sites { .. }));
+        if last_sites != Some(&sites) {
+            self.append(sites)?;
+        }
+        let suspects = outcome::suspects(&judged, &log);
+        let mut round = outcome::round(&judged, &log, suspects.last().copied());
+        (round.run, round.seconds) = (
+            self.relative(judged.folder.path()),
+            began.elapsed().as_secs_f64(),
+        );
+        round.settings = spec.system_settings();
+        round
+            .settings
+            .retain(|name, _| !self.header.settings.contains_key(name));
+        let is_invalid = round.valid == Some(Validity::Invalid);
+        if round.valid == Some(Validity::Unknown) && !self.session.interrupt().happened() {
+            progress.note(&format!(
+                "round {} is undecided: {}",
+                before.rounds.len() + 1,
+                round.reason
+            ));
+        }
+        if !is_invalid {
+            self.append(Entry::Round(round))?;
+            return remove_data(judged.folder.path());
+        }
+        let episodes = Vec::from_iter(suspects.iter().map(|at| &log.episodes[*at]));
+        self.investigate(round, judged, &spec, &episodes, before)
+            .await
+    }
+
+    /// Makes one run whose own progress is not shown.
+    async fn run_once(
+        &self,
+        spec: Spec,
+        seed: u64,
+        explorer: Option<Arc<Explorer>>,
+    ) -> Result<Judged> {
+        let (runs, silent) = (self.store.runs(), Progress::new(true));
+        (self.session)
+            .run_with(spec, seed, self.binary.clone(), &runs, &silent, explorer)
+            .await
+    }
+
+    async fn show_progress<T>(&self, before: &Summary) -> T {
+        let injections_before = self.explorer.injections();
+        loop {
+            let injections =
+                before.injections + (self.explorer.injections() - injections_before) as usize;
+            let (tried, known) = self.explorer.coverage();
+            self.session.progress().show(format!(
+                "{}/{:.0} s, round {}, {}, {tried} of {} tried, {}",
+                self.began.elapsed().as_secs(),
+                self.header.time_s,
+                before.rounds.len() + 1,
+                several(injections, "injection"),
+                several(known, "crash point"),
+                several(before.findings.len(), "finding"),
+            ));
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
+        }
+    }
+
+    /// Returns a path as the records have it.
+    fn relative(&self, path: &Path) -> String {
+        let relative = path.strip_prefix(self.store.path()).unwrap_or(path);
+        relative.display().to_string()
+    }
+}

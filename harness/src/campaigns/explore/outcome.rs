@@ -1,0 +1,121 @@
+//! From a checked round to its line in the records, and to the episodes that may have caused its violation.
+
+use crate::run::judge::Judged;
+use checker::Validity;
+use nemesis::explore::{Explorer, RoundLog};
+use results::Results;
+use results::diagnosis::Suspect;
+use results::explore::{Entry, Injection, Outcome, Round, Site};
+
+/// Maximum number of episodes that are suspected. Damage can take a few to show.
+const MAX_SUSPECTS: usize = 3;
+
+/// Symptoms by the check that proves them, most specific first. All other checks are about data.
+const SYMPTOMS: [(&str, Option<&str>); 6] = [
+    ("does-not-recover", Some("recovery")),
+    (WRONG_DATA, None),
+    ("crash", Some("crashes")),
+    ("crash", Some("log-patterns")),
+    ("wrong-status", Some("server-status")),
+    ("outage", Some("availability")),
+];
+const WRONG_DATA: &str = "wrong-data";
+
+/// Returns the symptoms of a run, most specific first, each with the reason of a check that proves it.
+pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
+    let invalid = || {
+        results
+            .checks
+            .iter()
+            .filter(|(_, verdict)| verdict.valid == Validity::Invalid)
+    };
+    let is_about_data = |name: &str| SYMPTOMS.iter().all(|(_, check)| *check != Some(name));
+    let found = SYMPTOMS.iter().filter_map(|(symptom, check)| {
+        let (_, verdict) = invalid()
+            .find(|(name, _)| check.map_or(is_about_data(name), |check| check == *name))?;
+        Some((*symptom, verdict.reason.as_str()))
+    });
+    found.collect()
+}
+
+pub(super) fn site(site: &nemesis::explore::Site) -> Site {
+    Site::new(site.phase, site.role, &site.point)
+}
+
+/// Returns the line that lists the known sites.
+pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
+    let actions = explorer.actions();
+    let with_actions = |known| {
+        let applying = actions.iter().filter(|action| action.applies_at(known));
+        (site(known), applying.map(ToString::to_string).collect())
+    };
+    let sites = log.sites.iter().map(with_actions).collect();
+    Entry::Sites { sites }
+}
+
+/// Returns the positions of the episodes that may have caused the violation, the most likely last.
+pub(super) fn suspects(judged: &Judged, log: &RoundLog) -> Vec<usize> {
+    let results = &judged.results;
+    if results.valid != Validity::Invalid {
+        return Vec::new();
+    }
+    // A round ends at a violation that it notices. One that only the final checks found may be older.
+    let ended_early = log
+        .episodes
+        .last()
+        .is_some_and(|episode| !episode.is_verified);
+    let first_bad_ms = Suspect::find(&results.checks).map(|(_, suspect)| suspect.first_bad_ms);
+    let limit_ms = first_bad_ms.filter(|_| !ended_early).unwrap_or(f64::MAX);
+    let before = log
+        .episodes
+        .iter()
+        .take_while(|episode| episode.faults[0].start_ms as f64 <= limit_ms);
+    let count = before.count();
+    (count.saturating_sub(MAX_SUSPECTS)..count).collect()
+}
+
+/// Returns the line of a round, given the position of the episode that its violation is attributed to.
+pub(super) fn round(judged: &Judged, log: &RoundLog, culprit: Option<usize>) -> Round {
+    let results = &judged.results;
+    // The gates ask whether a planned run did what it was to. Here a fault without effect is simply not counted.
+    let undecided = results
+        .checks
+        .iter()
+        .find(|(_, verdict)| verdict.valid == Validity::Unknown);
+    let mut round = Round::default();
+    let (valid, reason) = match (results.valid, &log.bypass, undecided) {
+        (Validity::Invalid, ..) => (Validity::Invalid, results.reason.clone()),
+        (_, Some(bypass), _) => (Validity::Unknown, bypass.clone()),
+        (_, _, Some((check, verdict))) => {
+            (Validity::Unknown, format!("{check}: {}", verdict.reason))
+        }
+        _ => (Validity::Valid, String::new()),
+    };
+    (round.seed, round.valid, round.reason) = (results.seed, Some(valid), reason);
+    (round.snapshots_installed, round.bypassed) = (log.snapshots_installed, log.bypass.is_some());
+    for (position, episode) in log.episodes.iter().enumerate() {
+        let outcome = match valid {
+            Validity::Valid => Outcome::Survived,
+            Validity::Invalid if Some(position) == culprit => Outcome::Failed,
+            Validity::Invalid if Some(position) < culprit => Outcome::Survived,
+            _ => Outcome::Undecided,
+        };
+        round.injections.extend(episode.hits.iter().map(|hit| {
+            let mut injection = Injection::default();
+            (injection.site, injection.action, injection.outcome) =
+                (site(&hit.site), hit.action.to_string(), outcome);
+            injection
+        }));
+        for fault in episode
+            .faults
+            .iter()
+            .filter(|fault| fault.details.when_file().is_none())
+        {
+            *round
+                .other_faults
+                .entry(fault.kind.to_string())
+                .or_default() += 1;
+        }
+    }
+    round
+}

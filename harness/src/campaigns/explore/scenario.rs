@@ -1,0 +1,247 @@
+//! The faults that lead to a violation, a spec that repeats them, and their milder variants. No I/O.
+
+use crate::spec::{Span, Spec};
+use nemesis::explore::{Action, Episode, Hit};
+use nemesis::{Kind, PlannedFault, Target};
+use std::time::Duration;
+use testbed::disk::Filesystem;
+
+/// The load runs for this long before the first fault, so that there are snapshots.
+const WARM_UP_MS: u64 = 2_000;
+/// Minimum pause between two repetitions, in which the replicas are compared.
+const MIN_PAUSE_MS: u64 = 600;
+
+#[derive(Clone, Debug)]
+pub(super) struct Scenario {
+    /// Each fault with its site and action, if it hits at a crash point.
+    pub steps: Vec<(PlannedFault, Option<Hit>)>,
+    pub filesystem: Option<Filesystem>,
+}
+
+/// A scenario that differs from another in one respect.
+pub(super) struct Variant {
+    pub change: String,
+    pub scenario: Scenario,
+}
+
+impl Scenario {
+    pub fn new(episodes: &[&Episode], filesystem: Option<Filesystem>) -> Self {
+        let steps = episodes.iter().flat_map(|episode| {
+            episode.faults.iter().map(|fault| {
+                let hit = episode.hits.iter().find(|hit| hit.fault == fault.number);
+                (fault.clone(), hit.cloned())
+            })
+        });
+        let steps = steps.collect();
+        Self { steps, filesystem }
+    }
+
+    pub fn hits(&self) -> impl DoubleEndedIterator<Item = &Hit> {
+        self.steps.iter().filter_map(|(_, hit)| hit.as_ref())
+    }
+
+    fn has(&self, is_wanted: impl Fn(&PlannedFault) -> bool) -> bool {
+        self.steps.iter().any(|(fault, _)| is_wanted(fault))
+    }
+
+    fn loses_power(&self) -> bool {
+        self.has(|fault| fault.kind == Kind::PowerLoss)
+    }
+
+    /// Returns the name of the harshest conditions among its faults.
+    pub fn conditions(&self) -> String {
+        let other = self
+            .steps
+            .iter()
+            .rfind(|(fault, _)| ![Kind::Kill, Kind::Transfer].contains(&fault.kind));
+        match (self.filesystem, other) {
+            _ if self.has(|fault| [Kind::DiskError, Kind::DiskFull].contains(&fault.kind)) => {
+                "io-error"
+            }
+            (Some(level), _) if self.loses_power() => level.name(),
+            _ if self.has(is_torn) => "torn-write",
+            _ if self.loses_power() => "lost-data",
+            (_, Some((fault, _))) => fault.kind.name(),
+            _ => self
+                .steps
+                .first()
+                .map_or("no-fault", |(fault, _)| fault.kind.name()),
+        }
+        .to_owned()
+    }
+
+    /// Returns a spec that injects the faults at least `min_repetitions` times, and for about this long, and how often that is.
+    pub fn spec(&self, round: &Spec, time: Duration, min_repetitions: u32) -> (Spec, u32) {
+        let mut spec = round.clone();
+        spec.set_filesystem(self.filesystem.filter(|_| self.loses_power()));
+        (spec.name, spec.nemesis, spec.schedule) = ("finding".into(), Vec::new(), Vec::new());
+        let (mut now_ms, mut repetitions) = (WARM_UP_MS, 0);
+        while !self.steps.is_empty()
+            && (repetitions < min_repetitions || now_ms < time.as_millis() as u64)
+        {
+            now_ms = self.append_to(&mut spec.schedule, now_ms);
+            repetitions += 1;
+        }
+        spec.time = Span(time.max(Duration::from_secs(now_ms.div_ceil(1_000))));
+        (spec, repetitions)
+    }
+
+    /// Appends one repetition, and returns when the next may start. Faults that overlap or interrupt each other keep their
+    /// distances. The others follow after the pause.
+    fn append_to(&self, schedule: &mut Vec<PlannedFault>, mut free_ms: u64) -> u64 {
+        let mut previous: Option<(&PlannedFault, u64)> = None;
+        for (original, _) in &self.steps {
+            let mut fault = original.clone();
+            fault.start_ms = match previous {
+                Some((before, start_ms))
+                    if original.start_ms <= before.start_ms + before.duration_ms =>
+                {
+                    start_ms + (original.start_ms - before.start_ms)
+                }
+                _ => free_ms,
+            };
+            fault.number = schedule.len() as u32 + 1;
+            free_ms = free_ms.max(fault.start_ms + fault.duration_ms + fault.pause_ms + 1);
+            previous = Some((original, fault.start_ms));
+            schedule.push(fault);
+        }
+        let Some(last) = schedule.last_mut() else {
+            return free_ms;
+        };
+        last.pause_ms = last.pause_ms.max(MIN_PAUSE_MS);
+        free_ms.max(last.start_ms + last.duration_ms + last.pause_ms)
+    }
+
+    /// Returns the scenarios with fewer faults, shortest first: each beginning that ends with an injection, and the last
+    /// injection without the crashes that it interrupted.
+    pub fn shorter(&self) -> Vec<Variant> {
+        let pause_ms = self
+            .steps
+            .iter()
+            .map(|(fault, _)| fault.pause_ms)
+            .max()
+            .unwrap_or(0);
+        let hits = Vec::from_iter((0..self.steps.len()).filter(|at| self.steps[*at].1.is_some()));
+        let ends = hits.iter().filter(|at| **at + 1 < self.steps.len());
+        let mut variants = Vec::from_iter(ends.map(|at| {
+            let mut scenario = self.clone();
+            scenario.steps.truncate(at + 1);
+            scenario.steps[*at].0.pause_ms = pause_ms;
+            let change = format!("nothing after step {}", at + 1);
+            Variant { change, scenario }
+        }));
+        if let [first, .., last] = hits[..]
+            && first > 0
+        {
+            let mut scenario = self.clone();
+            let start_ms = scenario.steps[first].0.start_ms;
+            scenario.steps.drain(first..last);
+            scenario.steps[first].0.start_ms = start_ms;
+            let change = "only the last injection".to_owned();
+            variants.push(Variant { change, scenario });
+        }
+        variants
+    }
+
+    /// Returns the scenarios under milder conditions, mildest first.
+    pub fn milder(&self) -> Vec<Variant> {
+        let mut variants = Vec::new();
+        let mut add = |change: &str, scenario| {
+            variants.push(Variant {
+                change: change.to_owned(),
+                scenario,
+            })
+        };
+        if !self.loses_power() {
+            return variants;
+        }
+        let with = |filesystem| Self {
+            filesystem,
+            ..self.clone()
+        };
+        add(
+            "kills instead of power losses",
+            with(None).with_power_losses(Kind::Kill),
+        );
+        if self.has(is_torn) {
+            add(
+                "no torn writes and no lost names",
+                with(None).with_power_losses(Kind::PowerLoss),
+            );
+        }
+        if self.filesystem.is_some() {
+            add("no lost names", with(None));
+        }
+        if self.filesystem == Some(Filesystem::Posix) {
+            add("the file system `ordered`", with(Some(Filesystem::Ordered)));
+        }
+        variants
+    }
+
+    /// Replaces all power losses by plain faults of this kind.
+    fn with_power_losses(mut self, kind: Kind) -> Self {
+        for (fault, hit) in self
+            .steps
+            .iter_mut()
+            .filter(|(fault, _)| fault.kind == Kind::PowerLoss)
+        {
+            (fault.kind, fault.variant) = (kind, None);
+            if let Some(hit) = hit {
+                hit.action = match (kind, &fault.target) {
+                    (Kind::Kill, _) => Action::Kill,
+                    (_, Target::All) => Action::PowerLossAll,
+                    _ => Action::PowerLoss,
+                };
+            }
+        }
+        self
+    }
+
+    /// Returns the same faults at arbitrary moments, one after the other, unless they have no points or need them.
+    pub fn without_points(&self) -> Option<Variant> {
+        self.hits().next()?;
+        let mut steps = Vec::new();
+        for (position, (fault, _)) in (0..).zip(&self.steps) {
+            let mut fault = fault.without_crash_point()?;
+            fault.start_ms += position;
+            steps.push((fault, None));
+        }
+        let change = "at any moment instead of the crash point".to_owned();
+        let scenario = Self {
+            steps,
+            ..self.clone()
+        };
+        Some(Variant { change, scenario })
+    }
+
+    pub fn without_faults(&self) -> Variant {
+        let change = "no faults".to_owned();
+        let scenario = Self::new(&[], None);
+        Variant { change, scenario }
+    }
+
+    /// Describes each fault in a line.
+    pub fn describe(&self) -> Vec<String> {
+        let describe =
+            |(fault, hit): &(PlannedFault, Option<Hit>)| match (hit, &fault.details.peers) {
+                (Some(hit), _) if hit.action == Action::Kill && fault.target == Target::All => {
+                    format!("kill of all nodes at `{}`", hit.site)
+                }
+                (Some(hit), _) => format!("{} at `{}`", hit.action, hit.site),
+                (None, Some(heir)) if fault.kind == Kind::Transfer => {
+                    format!("leadership transfer to `{heir}`")
+                }
+                _ => format!(
+                    "{} of `{}` for {:.1} s",
+                    fault.title(),
+                    fault.target,
+                    fault.duration_ms as f64 / 1e3
+                ),
+            };
+        self.steps.iter().map(describe).collect()
+    }
+}
+
+fn is_torn(fault: &PlannedFault) -> bool {
+    fault.kind == Kind::PowerLoss && fault.variant.is_some()
+}

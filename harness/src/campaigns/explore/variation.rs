@@ -1,0 +1,179 @@
+//! What differs from round to round: checkpoint intervals, background writes and the kinds of other faults.
+//!
+//! Each round leaves out some of what is possible, because features mask each other's bugs (Groce et al., "Swarm Testing",
+//! ISSTA 2012). Nothing that the user has set is changed.
+
+use crate::exit::{Failure, Result};
+use crate::run::{prefill, prepare};
+use crate::spec::{Background, Setting, Size, Span, Spec};
+use nemesis::Kind;
+use nemesis::stream::Stream;
+use results::explore::Exploration;
+use std::path::PathBuf;
+use std::time::Duration;
+use systems::{IntervalSetting, Unit};
+use testbed::disk::Filesystem;
+
+/// The other faults of a spec that names none. Those that damage data or need an archive are left to the user.
+const OTHER_FAULTS: [Kind; 8] = [
+    Kind::Kill,
+    Kind::Pause,
+    Kind::Partition,
+    Kind::PowerLoss,
+    Kind::Members,
+    Kind::SlowLink,
+    Kind::DiskSlow,
+    Kind::Hold,
+];
+/// Seconds of writes between two snapshots, in tenths. Rounds take these in turn: short intervals reach the points of a
+/// snapshot sooner, and long ones keep damage from being repaired by the next.
+const INTERVAL_TENTHS: [u64; 4] = [4, 15, 2, 8];
+/// A store whose log must grow for longer than this before a follower is left behind gets background writes.
+const MAX_ABSENCE_SECONDS: u64 = 3;
+const MAX_BACKGROUND_RATE: u64 = 2_000;
+const BACKGROUND_KEYS: u64 = 200;
+/// A round is valid with this many operations, however its time was cut.
+const MIN_OPS: u64 = 10;
+
+/// Returns the spec of an exploration without a spec file: a small cluster with a light load, which recovers quickly.
+pub(crate) fn default_spec(system: Option<&str>) -> Result<Spec> {
+    let spec = Spec {
+        name: "explore".into(),
+        nodes: 3,
+        rate: 300,
+        clients: 10,
+        prefill: Size(128 << 10),
+        probe_every: Span(Duration::from_millis(50)),
+        ..Spec::default()
+    };
+    spec.with_defaults_of(system)
+}
+
+/// Returns what all rounds have in common, or an error if the spec cannot be explored.
+pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
+    if !spec.schedule.is_empty() {
+        return Err(Failure::usage(
+            "schedule: an exploration chooses its own faults. Remove the schedule, or run it with `shakedown test`",
+        ));
+    }
+    if spec.upgrade_to.is_some() {
+        return Err(Failure::usage(
+            "upgrade_to: an exploration cannot upgrade servers. Use `shakedown test` for that",
+        ));
+    }
+    spec.set_filesystem(spec.filesystem().or(Some(Filesystem::Ordered)));
+    spec.quiet = Span(Duration::ZERO);
+    spec.min_ops = spec.min_ops.min(MIN_OPS);
+    spec.fail_fast = true;
+    spec.overlap = None;
+    spec.validate()?;
+    Ok(spec.with_absolute_paths())
+}
+
+pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
+    let name = format!(
+        "round {index} {}",
+        header.part.as_deref().unwrap_or_default()
+    );
+    workloads::seed::derive(header.seed, &name) % 1_000_000_000
+}
+
+/// Draws the spec of the round with this index.
+pub(super) fn draw(
+    base: &Spec,
+    binary: Option<PathBuf>,
+    environment: &str,
+    seed: u64,
+    index: usize,
+) -> Result<Spec> {
+    let check = |spec: &Spec| prepare::check_explorable(spec.clone(), binary.clone());
+    let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
+    spec.name = "round".into();
+    let checked = check(&spec)?;
+    let system = checked.system.as_ref();
+
+    let (asked, usual) = (&spec.nemesis, Spec::default().nemesis);
+    let kinds = Vec::from_iter(asked.iter().filter_map(|name| name.parse().ok()));
+    let kinds = checked.available(
+        if *asked == usual {
+            &OTHER_FAULTS
+        } else {
+            &kinds
+        },
+        environment,
+    )?;
+    spec.nemesis = kinds
+        .iter()
+        .filter(|_| stream.coin())
+        .map(Kind::to_string)
+        .collect();
+    if spec.nemesis == usual {
+        // That list stands for whichever of these are possible.
+        spec.nemesis.reverse();
+    }
+
+    // Large values make log records span sectors, and make snapshots and their transfers take many writes.
+    if spec.background.is_none() && prefill::takes_texts(system) && index % 3 != 2 {
+        spec.background = Some(Background {
+            rate: (spec.rate / 4).max(1),
+            clients: 2,
+            value: Size(stream.between(600, 3_000)),
+            keys: BACKGROUND_KEYS,
+        });
+    }
+    // About half of the workload's operations write.
+    let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
+    let tenths = INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()];
+    for (position, interval) in system.intervals().iter().enumerate() {
+        if position == 0 || stream.below(3) == 0 {
+            set_unless_given(&mut spec, interval.key, low_value(interval, writes, tenths));
+        }
+    }
+    for (key, values) in system.recovery_settings() {
+        if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) == 0) {
+            set_unless_given(&mut spec, key, value.clone());
+        }
+    }
+
+    let kept = check(&spec)?
+        .system
+        .monitor()
+        .and_then(|monitor| monitor.entries_kept());
+    let needed_rate = (kept.unwrap_or(0) / MAX_ABSENCE_SECONDS).min(MAX_BACKGROUND_RATE);
+    if needed_rate > writes
+        && spec.nodes >= 3
+        && base.background.is_none()
+        && prefill::takes_texts(system)
+        && index % 2 == 1
+    {
+        spec.background = Some(Background {
+            rate: needed_rate,
+            value: Size(64),
+            keys: BACKGROUND_KEYS,
+            ..Background::default()
+        });
+    }
+    Ok(spec)
+}
+
+fn set_unless_given(spec: &mut Spec, key: &str, value: String) {
+    spec.settings
+        .entry(key.to_owned())
+        .or_insert(Setting(value));
+}
+
+/// Returns a value of the setting with which a snapshot is due after so many tenths of a second.
+fn low_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
+    /// Roughly what one write adds to a log.
+    const ENTRY_BYTES: u64 = 400;
+    let entries = writes_per_second * tenths / 10;
+    let wanted = match interval.unit {
+        Unit::Entries => entries,
+        Unit::Bytes => entries * ENTRY_BYTES,
+        Unit::Percent => tenths * 2,
+        Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => tenths.div_ceil(10),
+    };
+    interval
+        .unit
+        .text(wanted.clamp(interval.from, interval.to.max(interval.from)))
+}

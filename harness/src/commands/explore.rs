@@ -1,0 +1,227 @@
+//! `shakedown explore`.
+
+use crate::campaigns::explore::{self, Search};
+use crate::campaigns::part::Part;
+use crate::campaigns::{hold, new_folder, same_program};
+use crate::exit::{At as _, Failure, Result, code_of};
+use crate::flags::{CheckLimits, Deployment, Output, Pages, RunsFolder, override_with};
+use crate::run::prepare::{self, Checked};
+use crate::run::session::{self, Session};
+use crate::run_store::remove_data_of_unfinished;
+use crate::spec::{Span, Spec};
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use results::explore::{Store, Summary};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use testbed::disk::Filesystem;
+
+const DEFAULT_TIME: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct Explore {
+    /// YAML file with settings, which flags override; or the directory of an exploration, to resume it
+    pub spec: Option<PathBuf>,
+    /// How long to search, without the time that the last finding takes to reduce [default: 10m]
+    #[arg(long = "for", value_name = "TIME")]
+    pub time: Option<Span>,
+    /// Directory name below the run store
+    #[arg(long)]
+    pub name: Option<String>,
+    #[command(flatten)]
+    pub deployment: Deployment,
+    /// Which creates, renames and unlinks a power loss undoes: as ext4 and xfs can, or all that no directory sync has
+    /// protected [default: ordered]
+    #[arg(long, value_name = "LEVEL", value_parser = filesystem_parser())]
+    pub filesystem: Option<Filesystem>,
+    /// Workloads, separated by commas, with options: bank:accounts=4 (see `shakedown list`)
+    #[arg(long, value_delimiter = ',')]
+    pub workload: Option<Vec<String>>,
+    /// Kinds of fault to mix in between the injections, separated by commas, or `none`
+    #[arg(long, value_delimiter = ',')]
+    pub nemesis: Option<Vec<String>>,
+    /// Operations per second to aim at
+    #[arg(long)]
+    pub rate: Option<u64>,
+    /// Number of history clients
+    #[arg(long)]
+    pub clients: Option<usize>,
+    /// Timeout of one operation
+    #[arg(long)]
+    pub deadline: Option<Span>,
+    /// Fixes the workloads, the settings and the other faults of all rounds; printed and stored in any case
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Stop at the first finding
+    #[arg(long)]
+    pub fail_fast: bool,
+    /// Report findings as they are, without the runs that confirm them and find their mildest conditions
+    #[arg(long)]
+    pub no_reduce: bool,
+    /// Start from the coverage of this earlier exploration, so that what it has not tried comes first
+    #[arg(long = "continue", value_name = "DIR")]
+    pub earlier: Option<PathBuf>,
+    /// Try one share of the crash points first, as 2/8; `shakedown merge` joins the parts
+    #[arg(long, value_name = "I/N")]
+    pub part: Option<Part>,
+    /// Program of the system; default: the strata that this program carries
+    #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
+    pub binary: Option<PathBuf>,
+    #[command(flatten)]
+    pub limits: CheckLimits,
+    #[command(flatten)]
+    pub store: RunsFolder,
+    #[command(flatten)]
+    pub pages: Pages,
+    #[command(flatten)]
+    pub output: Output,
+}
+
+fn filesystem_parser() -> impl TypedValueParser<Value = Filesystem> {
+    let levels = || Filesystem::ALL.iter().copied();
+    PossibleValuesParser::new(levels().map(Filesystem::name)).try_map(move |name| {
+        levels()
+            .find(|level| level.name() == name)
+            .ok_or("no such level")
+    })
+}
+
+pub fn run(args: &Explore) -> Result<u8> {
+    if args
+        .time
+        .is_some_and(|time| time.0 < Duration::from_secs(1))
+    {
+        return Err(Failure::usage("--for: at least 1s is needed"));
+    }
+    let resumed = args.spec.as_deref().filter(|path| path.is_dir());
+    let spec = match resumed {
+        Some(directory) => args.stored_spec(directory)?,
+        None => explore::base_spec(args.resolve()?)?,
+    };
+    let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
+    session::within(&checked, args.output.quiet, async |session| {
+        let store = match resumed {
+            Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
+            None => args.create(&spec, &checked, session)?,
+        };
+        let _hold = hold(store.path())?;
+        let mut header = store.header()?;
+        if resumed.is_some() {
+            same_program(
+                store.path(),
+                &header.program,
+                &checked.program()?,
+                "start a new one with --continue",
+            )?;
+            header.time_s = args.time.map_or(header.time_s, |time| time.0.as_secs_f64());
+            header.fail_fast = args.fail_fast;
+            store.settle(&header)?;
+            remove_data_of_unfinished(store.path())?;
+        }
+        session.progress().note(&format!(
+            "seed {}, exploration {}",
+            header.seed,
+            store.path().display()
+        ));
+        let summary = Search::open(&store, args.binary.clone(), session)?
+            .run()
+            .await?;
+        session.progress().finish();
+        let document = explore::publish(&store, &summary)?;
+        super::tell(
+            &document,
+            &summary,
+            (args.output, &args.pages),
+            Some(&store.report()),
+        )?;
+        Ok(code_of(summary.valid))
+    })
+}
+
+impl Explore {
+    /// Returns the spec file, or the default, with the flags applied.
+    fn resolve(&self) -> Result<Spec> {
+        let mut spec = match &self.spec {
+            Some(path) => Spec::read(path)?,
+            None => explore::default_spec(self.deployment.system.as_deref())?,
+        };
+        override_with(&mut spec.name, &self.name);
+        self.deployment.apply(&mut spec)?;
+        override_with(&mut spec.rate, &self.rate);
+        override_with(&mut spec.clients, &self.clients);
+        override_with(&mut spec.deadline, &self.deadline);
+        override_with(&mut spec.workloads, &self.workload);
+        override_with(&mut spec.nemesis, &self.nemesis);
+        override_with(&mut spec.check_time, &self.limits.check_time);
+        override_with(&mut spec.check_memory, &self.limits.check_memory);
+        spec.nemesis.retain(|kind| kind != "none");
+        spec.set_filesystem(self.filesystem.or(spec.filesystem()));
+        spec.seed = self.seed.or(spec.seed);
+        Ok(spec)
+    }
+
+    /// Returns the spec of an exploration that is resumed.
+    fn stored_spec(&self, directory: &Path) -> Result<Spec> {
+        if !Store::is_one(directory) {
+            return Err("this is not the directory of an exploration: it has no explore.json")
+                .usage_at(directory);
+        }
+        let changes_spec = self.deployment.is_given()
+            || [
+                self.name.is_some(),
+                self.filesystem.is_some(),
+                self.workload.is_some(),
+                self.nemesis.is_some(),
+            ]
+            .contains(&true)
+            || [
+                self.rate.is_some(),
+                self.clients.is_some(),
+                self.deadline.is_some(),
+                self.seed.is_some(),
+            ]
+            .contains(&true)
+            || [self.earlier.is_some(), self.part.is_some(), self.no_reduce].contains(&true);
+        if changes_spec {
+            let advice = "a resumed exploration takes only --for and --fail-fast. To change more, start a new one with --continue";
+            return Err(advice).usage_at(directory);
+        }
+        Spec::read(&Store::spec(directory))
+    }
+
+    fn create(&self, spec: &Spec, checked: &Checked, session: &Session) -> Result<Store> {
+        let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
+        let mut header = explore::header(spec, checked.system.as_ref(), seed);
+        if let Some(directory) = &self.earlier {
+            let store = Store::at(directory);
+            let earlier = Summary::new(&store.header().map_err(Failure::usage)?, &store.lines()?);
+            if earlier.exploration.system != header.system {
+                let why = format!(
+                    "this explored {}, not {}",
+                    earlier.exploration.system, header.system
+                );
+                return Err(why).usage_at(directory);
+            }
+            header.earlier = earlier.sites;
+        }
+        header.environment = session.environment().to_owned();
+        header.time_s = self.time.map_or(DEFAULT_TIME, |time| time.0).as_secs_f64();
+        (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_reduce);
+        (header.part, header.program) =
+            (self.part.map(|part| part.to_string()), checked.program()?);
+        let (directory, resume) = new_folder(
+            &self.store.runs,
+            "explore",
+            &spec.name,
+            seed,
+            self.binary.as_deref(),
+        );
+        header.resume = resume;
+        Ok(Store::create(
+            &directory,
+            &serde_yaml::to_string(spec)?,
+            &header,
+        )?)
+    }
+}

@@ -1,0 +1,321 @@
+//! The known sites, how often each action was tried at each, and which of them to arm next.
+//!
+//! All sites whose *cost* is at most a threshold are armed together, and the first that a server reaches is hit. The cost of a
+//! site grows with every try of the action, so the least-tried come first. A site that does not come when it is awaited stops
+//! holding the threshold down, but it stays armed, because that is free. Points that were never seen are armed too, so a rare
+//! one is hit at its first appearance.
+
+use super::{Action, Phase, Role, Site};
+use crate::Stream;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use testbed::disk::Point;
+
+/// Cost of one try. The preferences among equally tried sites add up to less.
+const TRY: u32 = 4;
+/// Cost of a site that another machine tries first.
+const FOREIGN: u32 = 4 * TRY;
+/// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
+const MAX_SITES: usize = 400;
+/// Bounds of the time for which the sites of the steady phase are awaited.
+const MIN_WAIT: Duration = Duration::from_millis(1_200);
+const MAX_WAIT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Sites {
+    known: BTreeMap<Site, Known>,
+    /// In the order of the store's operations.
+    order: Vec<Site>,
+    /// For how long the steady phase has been observed.
+    steady_time: Duration,
+    draws: BTreeMap<(Phase, Action), u32>,
+    is_own: Box<dyn Fn(&Site) -> bool + Send>,
+}
+
+#[derive(Default)]
+struct Known {
+    passes: u64,
+    /// How often it was awaited in vain.
+    misses: u32,
+    tries: BTreeMap<Action, u32>,
+}
+
+impl Known {
+    fn tries(&self, action: Action) -> u32 {
+        self.tries.get(&action).copied().unwrap_or(0)
+    }
+
+    /// Returns whether no chance to kill a server here should be missed.
+    fn is_rare_and_unkilled(&self) -> bool {
+        self.tries(Action::Kill) == 0 && (self.misses > 0 || self.passes <= 1)
+    }
+}
+
+/// What to inject next, and where.
+#[derive(Debug)]
+pub(crate) struct Choice {
+    phase: Phase,
+    action: Action,
+    armed: Vec<Site>,
+    /// The armed sites that are expected to come.
+    awaited: Vec<Site>,
+}
+
+impl Choice {
+    /// Arms only sites that are new, or rare and never killed.
+    pub fn only_rare(phase: Phase) -> Self {
+        Self {
+            phase,
+            action: Action::Kill,
+            armed: Vec::new(),
+            awaited: Vec::new(),
+        }
+    }
+
+    /// Returns the action for a site that was hit. Those that were armed for being new or rare get a kill.
+    pub fn action_at(&self, site: &Site) -> Action {
+        if self.armed.contains(site) {
+            self.action
+        } else {
+            Action::Kill
+        }
+    }
+}
+
+impl Sites {
+    pub fn new(is_own: Box<dyn Fn(&Site) -> bool + Send>) -> Self {
+        Self {
+            known: BTreeMap::new(),
+            order: Vec::new(),
+            steady_time: Duration::ZERO,
+            draws: BTreeMap::new(),
+            is_own,
+        }
+    }
+
+    pub fn remember(&mut self, site: Site, tries: impl IntoIterator<Item = (Action, u32)>) {
+        if !self.known.contains_key(&site) {
+            self.order.push(site.clone());
+        }
+        self.known.entry(site).or_default().tries.extend(tries);
+    }
+
+    /// Returns whether this search has seen the phase. Until then it is only observed, so that its whole sequence is learned.
+    pub fn has_seen(&self, phase: Phase) -> bool {
+        self.in_phase(phase).any(|(_, known)| known.passes > 0)
+    }
+
+    /// Returns the site of a point that is passed in this phase. A point that merely coincides with the phase belongs to the
+    /// one that it is known from.
+    pub fn site(&self, phase: Phase, role: Role, point: &Point) -> Site {
+        let is_steady = self.is_known_in(Phase::Steady, point);
+        let (phase, role) = match phase {
+            Phase::Maintenance if is_steady => (Phase::Steady, role),
+            Phase::CatchUp if !is_steady && self.is_known_in(Phase::Recovery, point) => {
+                (Phase::Recovery, Role::Server)
+            }
+            _ => (phase, role),
+        };
+        let point = point.clone();
+        Site { phase, role, point }
+    }
+
+    /// Records the points that one server has passed, in their order. A new site is placed behind its predecessor.
+    pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) {
+        let (mut position, mut room) = (None, MAX_SITES.saturating_sub(self.count(phase, role)));
+        for (point, count) in passed {
+            let site = self.site(phase, role, point);
+            let is_new = !self.known.contains_key(&site);
+            if site.phase != phase || is_new && room == 0 {
+                continue;
+            }
+            if is_new {
+                let at = position.map_or(self.order.len(), |position| position + 1);
+                self.order.insert(at, site.clone());
+                room -= 1;
+            }
+            position = self.order.iter().position(|other| *other == site);
+            self.known.entry(site).or_default().passes += count;
+        }
+    }
+
+    pub fn note_steady_time(&mut self, time: Duration) {
+        self.steady_time += time;
+    }
+
+    pub fn note_try(&mut self, site: &Site, action: Action) {
+        if let Some(known) = self.known.get_mut(site) {
+            *known.tries.entry(action).or_default() += 1;
+        }
+    }
+
+    /// Records that none of the awaited sites came.
+    pub fn note_miss(&mut self, choice: &Choice) {
+        for site in &choice.awaited {
+            self.known.entry(site.clone()).or_default().misses += 1;
+        }
+    }
+
+    /// Chooses one of the `possible` actions, and the least-tried sites for it among those of these roles.
+    pub fn choose(
+        &mut self,
+        phase: Phase,
+        roles: &[Role],
+        possible: &[Action],
+        stream: &mut Stream,
+    ) -> Choice {
+        let sites = || {
+            self.in_phase(phase)
+                .filter(|(site, _)| roles.contains(&site.role))
+        };
+        let has_unkilled = sites().any(|(site, known)| {
+            known.misses == 0 && known.tries(Action::Kill) == 0 && (self.is_own)(site)
+        });
+        let useful = possible
+            .iter()
+            .filter(|action| sites().any(|(site, _)| action.applies_at(site)));
+        let behind_its_share = |action: &Action| {
+            let draws = self.draws.get(&(phase, *action)).copied().unwrap_or(0);
+            (u64::from(draws) * 1_000 + stream.below(1_000)) / weight(*action, has_unkilled)
+        };
+        let Some(action) = useful.copied().min_by_key(behind_its_share) else {
+            return Choice::only_rare(phase);
+        };
+        let costs = sites()
+            .filter(|(site, _)| action.applies_at(site))
+            .map(|(site, known)| {
+                let cost = self.cost(site, action);
+                (site, cost, cost + TRY * known.misses)
+            });
+        let costs = Vec::from_iter(costs);
+        let threshold = costs
+            .iter()
+            .map(|(.., expected)| *expected)
+            .min()
+            .unwrap_or(0);
+        let armed = costs.iter().filter(|(_, cost, _)| *cost <= threshold);
+        let awaited = costs.iter().filter(|(.., expected)| *expected == threshold);
+        let choice = Choice {
+            phase,
+            action,
+            armed: armed.map(|(site, ..)| (*site).clone()).collect(),
+            awaited: awaited.map(|(site, ..)| (*site).clone()).collect(),
+        };
+        *self.draws.entry((phase, action)).or_default() += 1;
+        choice
+    }
+
+    /// Returns the points that a server of this role may pass under a choice. All others are armed.
+    pub fn unarmed(&self, choice: &Choice, role: Role) -> Vec<Point> {
+        let mut points = Vec::from_iter(self.known.keys().map(|site| site.point.clone()));
+        points.sort();
+        points.dedup();
+        points.retain(|point| {
+            let site = self.site(choice.phase, role, point);
+            self.known
+                .get(&site)
+                .map_or(site.phase != choice.phase, |known| {
+                    let is_rare = site.phase == choice.phase && known.is_rare_and_unkilled();
+                    !is_rare && !choice.armed.contains(&site)
+                })
+        });
+        points
+    }
+
+    /// Returns the points that are armed under a choice, if new ones must not be.
+    pub fn armed_if_full(&self, choice: &Choice, role: Role) -> Option<Vec<Point>> {
+        let armed = choice.armed.iter().filter(|site| site.role == role);
+        (self.count(choice.phase, role) >= MAX_SITES)
+            .then(|| armed.map(|site| site.point.clone()).collect())
+    }
+
+    /// Returns how long to wait in the steady phase: a few times the usual interval of the most frequent awaited site.
+    pub fn steady_wait(&self, choice: &Choice) -> Duration {
+        let passes = choice
+            .awaited
+            .iter()
+            .map(|site| self.known[site].passes)
+            .max();
+        let interval = self.steady_time.div_f64(passes.unwrap_or(0).max(1) as f64);
+        (interval * 4).clamp(MIN_WAIT, MAX_WAIT)
+    }
+
+    /// Returns all sites in their order. The first start of a cluster includes
+    /// some ordinary writes, whose points are left to the steady phase.
+    pub fn in_order(&self) -> Vec<Site> {
+        let mut sites = self.order.clone();
+        sites.retain(|site| {
+            site.phase != Phase::Start || !self.is_known_in(Phase::Steady, &site.point)
+        });
+        sites
+    }
+
+    pub fn coverage(&self) -> (usize, usize) {
+        let sites = || {
+            self.known
+                .iter()
+                .filter(|(site, _)| site.phase != Phase::Start)
+        };
+        let tried = sites().filter(|(_, known)| !known.tries.is_empty());
+        (tried.count(), sites().count())
+    }
+
+    fn cost(&self, site: &Site, action: Action) -> u32 {
+        let tries = |site: &Site| self.known.get(site).map_or(0, |known| known.tries(action));
+        let (is_before, operation) = (site.point.is_before(), site.point.operation());
+        // The state before an operation is mostly the one after its predecessor, so one side of each comes first.
+        let is_secondary = match operation {
+            "rename" => false,
+            "sync" => !is_before,
+            _ => is_before != action.is_error(),
+        };
+        let is_tried_in_other_role = Role::ALL.into_iter().any(|role| {
+            let other = Site {
+                role,
+                ..site.clone()
+            };
+            tries(&other) > tries(site)
+        });
+        // Both actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
+        let is_unpromising = match action {
+            Action::PowerLossAll => (is_before, operation) != (true, "sync"),
+            _ => action.hits_transfer() && self.is_known_in(Phase::Steady, &site.point),
+        };
+        TRY * (tries(site) + u32::from(is_unpromising))
+            + u32::from(is_secondary)
+            + 2 * u32::from(is_tried_in_other_role)
+            + FOREIGN * u32::from(!(self.is_own)(site))
+    }
+
+    fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &Known)> {
+        self.known
+            .iter()
+            .filter(move |(site, _)| site.phase == phase)
+    }
+
+    fn count(&self, phase: Phase, role: Role) -> usize {
+        self.in_phase(phase)
+            .filter(|(site, _)| site.role == role)
+            .count()
+    }
+
+    fn is_known_in(&self, phase: Phase, point: &Point) -> bool {
+        Role::ALL.into_iter().any(|role| {
+            let point = point.clone();
+            self.known.contains_key(&Site { phase, role, point })
+        })
+    }
+}
+
+/// Returns an action's share of the injections. Kills come first until every site has had one.
+fn weight(action: Action, has_unkilled: bool) -> u64 {
+    match action {
+        Action::Kill if has_unkilled => 20,
+        Action::Kill | Action::PowerLoss => 6,
+        Action::PowerLossAll | Action::TornWrite | Action::IoError => 3,
+        Action::KillSender | Action::CutLink | Action::NoSpace => 2,
+        Action::HoldLink | Action::Delay => 1,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,137 @@
+use super::*;
+
+const SEQUENCE: [&str; 4] = [
+    "before sync log",
+    "after create snap.tmp",
+    "before rename snap.tmp -> snap",
+    "after rename snap.tmp -> snap",
+];
+
+fn passes(names: &[&str]) -> Vec<(Point, u64)> {
+    Vec::from_iter(names.iter().map(|name| (name.parse().unwrap(), 5)))
+}
+
+fn observed() -> Sites {
+    let mut sites = Sites::new(Box::new(|_| true));
+    sites.observe(Phase::Steady, Role::Server, &passes(&SEQUENCE));
+    sites
+}
+
+/// Plays one episode of a store that passes these points, and returns the one at which it is killed.
+fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
+    let stream = &mut Stream::derive(1, "test");
+    let choice = sites.choose(Phase::Steady, &[Role::Server], &[Action::Kill], stream);
+    let unarmed = sites.unarmed(&choice, Role::Server);
+    let Some(hit) = names
+        .iter()
+        .find(|name| !unarmed.contains(&name.parse().unwrap()))
+    else {
+        sites.note_miss(&choice);
+        return None;
+    };
+    sites.observe(Phase::Steady, Role::Server, &passes(&[hit]));
+    sites.note_try(
+        &sites.site(Phase::Steady, Role::Server, &hit.parse().unwrap()),
+        Action::Kill,
+    );
+    Some(hit)
+}
+
+#[test]
+fn every_site_is_tried_before_any_is_tried_again() {
+    let mut sites = observed();
+    for _ in 0..3 {
+        let mut hit =
+            Vec::from_iter((0..SEQUENCE.len()).map(|_| kill(&mut sites, &SEQUENCE).unwrap()));
+        hit.sort_by_key(|name| SEQUENCE.iter().position(|other| other == name));
+        assert_eq!(hit, SEQUENCE);
+    }
+}
+
+#[test]
+fn a_site_that_does_not_come_holds_up_no_other_and_is_hit_when_it_does() {
+    let mut sites = observed();
+    let usual = &SEQUENCE[..3];
+    let misses = (0..16).filter(|_| kill(&mut sites, usual).is_none());
+    assert_eq!(misses.count(), 4);
+    assert_eq!(kill(&mut sites, &SEQUENCE[3..]), Some(SEQUENCE[3]));
+}
+
+#[test]
+fn a_new_point_is_hit_at_its_first_appearance() {
+    assert_eq!(
+        kill(&mut observed(), &["after unlink old"]),
+        Some("after unlink old")
+    );
+}
+
+#[test]
+fn a_new_site_is_placed_behind_its_predecessor() {
+    let mut sites = observed();
+    sites.observe(
+        Phase::Steady,
+        Role::Server,
+        &passes(&[SEQUENCE[1], "after write snap.tmp"]),
+    );
+    assert_eq!(
+        sites.in_order()[2].to_string(),
+        "server, steady, after write snap.tmp"
+    );
+}
+
+#[test]
+fn a_point_belongs_to_the_phase_that_it_is_known_from() {
+    let mut sites = observed();
+    sites.observe(
+        Phase::Recovery,
+        Role::Server,
+        &passes(&["after truncate log", SEQUENCE[0]]),
+    );
+    let name = |phase, point: &str| {
+        sites
+            .site(phase, Role::Follower, &point.parse().unwrap())
+            .phase
+    };
+    assert_eq!(name(Phase::CatchUp, "after truncate log"), Phase::Recovery);
+    assert_eq!(name(Phase::CatchUp, SEQUENCE[0]), Phase::CatchUp);
+    assert_eq!(name(Phase::Maintenance, SEQUENCE[0]), Phase::Steady);
+    assert_eq!(
+        name(Phase::Maintenance, "after create copy"),
+        Phase::Maintenance
+    );
+}
+
+#[test]
+fn the_sites_of_another_machine_come_last() {
+    let mut sites = Sites::new(Box::new(|site| site.point.operation() == "create"));
+    sites.observe(Phase::Steady, Role::Server, &passes(&SEQUENCE));
+    assert_eq!(
+        [(); 2].map(|()| kill(&mut sites, &SEQUENCE)),
+        [Some(SEQUENCE[1]); 2]
+    );
+}
+
+#[test]
+fn unmaskable_names_cannot_add_sites_without_end() {
+    let mut sites = observed();
+    let word = |number: usize| {
+        String::from_iter(
+            number
+                .to_string()
+                .bytes()
+                .map(|digit| (digit - b'0' + b'g') as char),
+        )
+    };
+    let names =
+        Vec::from_iter((0..2 * MAX_SITES).map(|number| format!("after create {}", word(number))));
+    sites.observe(
+        Phase::Steady,
+        Role::Server,
+        &passes(&Vec::from_iter(names.iter().map(String::as_str))),
+    );
+    assert_eq!(sites.coverage(), (0, MAX_SITES));
+    assert_eq!(
+        sites.armed_if_full(&Choice::only_rare(Phase::Steady), Role::Server),
+        Some(vec![])
+    );
+}

@@ -1,0 +1,271 @@
+//! One round of an exploration: episode after episode, until the time is over or the run is to stop.
+//!
+//! Each episode injects its faults, waits until the servers have recovered and their data are checked, and then brings damage
+//! to light that may still be hidden. `chain` injects at crash points, `window` waits for them, and `absence` leaves a follower
+//! behind. Every fault is also written down as a schedule, which repeats it without the explorer.
+
+mod absence;
+mod chain;
+mod window;
+
+use super::{Go, Run};
+use crate::explore::scenario::Scenario;
+use crate::explore::{Action, Episode, Explorer, Phase, Role, fault};
+use crate::{Kind, PlannedFault, Result, Stream, Surroundings, Target, View, disks};
+use parking_lot::Mutex;
+use std::time::Duration;
+use testbed::NodeId;
+use tokio::time::Instant;
+use window::Window;
+
+/// How long the steady phase is observed before the first injection of a search, and left alone by [`Scenario::Idle`].
+const FIRST_OBSERVATION: Duration = Duration::from_secs(2);
+const IDLE_TIME: Duration = Duration::from_secs(5);
+const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A round ends if an episode is neither verified nor found wrong within this time, on top of a server's start.
+const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
+/// Added to the pauses of a replay, for a slower machine.
+const PAUSE_MARGIN_MS: u64 = 300;
+/// One in so many of the other faults lasts this many times as long.
+const LONG_FAULT_ODDS: u64 = 6;
+const LONG_FAULT_FACTOR: u64 = 5;
+
+pub(super) struct Round<'r, 'a> {
+    run: &'r Run<'a>,
+    explorer: &'r Explorer,
+    stream: Mutex<Stream>,
+    /// The actions that this cluster allows.
+    actions: Vec<Action>,
+    can_transfer: bool,
+    episode: Mutex<Episode>,
+}
+
+/// The last fault of an episode that was injected at a site.
+struct Victim {
+    node: NodeId,
+    /// Whether its server got an I/O error and kept running.
+    swallowed_error: bool,
+}
+
+impl<'r, 'a> Round<'r, 'a> {
+    pub fn new(run: &'r Run<'a>, explorer: &'r Explorer) -> Self {
+        let surroundings = Surroundings::of(run.ctx.env.as_ref());
+        let is_available =
+            |kind| crate::check_at(&[kind], &surroundings, run.ctx.system.as_ref()).is_ok();
+        let is_possible = |action: &Action| {
+            surroundings.nodes >= action.min_nodes() && is_available(action.kind())
+        };
+        let actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
+        explorer.state().actions.clone_from(&actions);
+        Self {
+            run,
+            explorer,
+            stream: Mutex::new(Stream::derive(run.plan.seed, "nemesis/explore")),
+            actions,
+            can_transfer: is_available(Kind::Transfer),
+            episode: Mutex::default(),
+        }
+    }
+
+    /// Fails only if the journal cannot be written.
+    pub async fn explore(&self) -> Result<()> {
+        let (run, nodes) = (self.run, self.run.ctx.node_ids());
+        let starting = Vec::from_iter(nodes.iter().map(|node| (node.clone(), Role::Server)));
+        self.record_passes(Phase::Start, &starting).await;
+        disks::usage::await_first_write(run.ctx, &nodes).await;
+        if let Err(bypass @ crate::Error::NoEffect(_)) = disks::usage::check(run.ctx, &nodes).await
+        {
+            self.explorer.state().log.bypass = Some(bypass.to_string());
+            return Ok(());
+        }
+        let end = run
+            .ctx
+            .clock
+            .at(Duration::from_millis(run.plan.duration_ms));
+        let mut other_faults = run.plan.faults.iter().cycle();
+        while Instant::now() < end {
+            let Some(view) = self.await_leader().await? else {
+                break;
+            };
+            let (began, scenario) = (Instant::now(), self.next_scenario());
+            let victim = match scenario {
+                Scenario::Steady => self.steady(&view, None).await?,
+                Scenario::Idle => self.steady(&view, Some(IDLE_TIME)).await?,
+                Scenario::CatchUp => self.catch_up(view).await?,
+                Scenario::Maintenance => self.maintenance(view).await?,
+                Scenario::OtherFault => self.other_fault(other_faults.next(), view).await?,
+            };
+            let is_verified = self.expose(victim).await?;
+            self.finish_episode(scenario, began.elapsed(), is_verified);
+            if !is_verified {
+                break;
+            }
+        }
+        run.wait_after_last_fault(Instant::now()).await
+    }
+
+    async fn await_leader(&self) -> Result<Option<View>> {
+        self.run
+            .await_turn(&fault(Kind::Kill, Target::Leader, 0))
+            .await
+    }
+
+    fn next_scenario(&self) -> Scenario {
+        let (state, ctx) = (self.explorer.state(), self.run.ctx);
+        let mut possible = vec![Scenario::Steady];
+        // The other phases are told apart by what is known of these two.
+        if state.sites.has_seen(Phase::Steady) && state.injections > 0 {
+            possible.extend((ctx.env.nodes().len() >= 3).then_some(Scenario::CatchUp));
+            possible
+                .extend((!ctx.system.maintenance().is_empty()).then_some(Scenario::Maintenance));
+            possible.extend((!self.run.plan.faults.is_empty()).then_some(Scenario::OtherFault));
+            possible.push(Scenario::Idle);
+        }
+        state.scenarios.next(&possible)
+    }
+
+    /// Injects at the first armed site that any server reaches. With `idle`, only rare sites are armed, for so long.
+    async fn steady(&self, view: &View, idle: Option<Duration>) -> Result<Option<Victim>> {
+        let has_seen = self.explorer.state().sites.has_seen(Phase::Steady);
+        let idle = idle.or((!has_seen).then_some(FIRST_OBSERVATION));
+        self.chain(Window::steady(view, idle), None, view).await
+    }
+
+    async fn maintenance(&self, view: View) -> Result<Option<Victim>> {
+        let mut task = fault(Kind::Maintenance, Target::All, 0);
+        let tasks = self.run.ctx.system.maintenance();
+        task.details.task = self
+            .stream
+            .lock()
+            .pick(&tasks)
+            .map(|name| (*name).to_owned());
+        let (done, is_done) = tokio::sync::watch::channel(false);
+        let (armed, is_armed) = tokio::sync::oneshot::channel();
+        let task = [self.schedule(task, false)];
+        let perform = async {
+            let _ = is_armed.await;
+            let performed = self.run.run_group(&task, view.clone()).await;
+            done.send_replace(true);
+            performed
+        };
+        let window = Window::maintenance(&view, armed, is_done);
+        let (victim, performed) = tokio::join!(self.chain(window, None, &view), perform);
+        performed.and(victim)
+    }
+
+    async fn other_fault(
+        &self,
+        fault: Option<&PlannedFault>,
+        view: View,
+    ) -> Result<Option<Victim>> {
+        if let Some(mut fault) = fault.cloned() {
+            if self.stream.lock().below(LONG_FAULT_ODDS) == 0 {
+                fault.duration_ms *= LONG_FAULT_FACTOR;
+            } else if fault.kind.silences() && fault.kind != Kind::Pause {
+                fault.duration_ms = 0;
+            }
+            self.run
+                .run_group(&[self.schedule(fault, false)], view)
+                .await?;
+        }
+        Ok(None)
+    }
+
+    /// Has the servers checked. Then crashes a victim that has swallowed an error, and makes it lead, so that clients see its
+    /// data. Returns whether all was verified.
+    async fn expose(&self, victim: Option<Victim>) -> Result<bool> {
+        if !self.verify().await? {
+            return Ok(false);
+        }
+        let Some(victim) = victim else {
+            return Ok(true);
+        };
+        if victim.swallowed_error {
+            let kind = if self.stream.lock().below(3) == 0 {
+                Kind::Kill
+            } else {
+                Kind::PowerLoss
+            };
+            let Some(view) = self.await_leader().await? else {
+                return Ok(false);
+            };
+            self.follow_up(fault(kind, Target::Same, 0), &victim, view)
+                .await?;
+            if !self.verify().await? {
+                return Ok(false);
+            }
+        }
+        if self.can_transfer
+            && let Some(view) = self.await_leader().await?
+            && view.leader().is_some_and(|leader| *leader != victim.node)
+        {
+            let mut transfer = fault(Kind::Transfer, Target::Leader, 0);
+            transfer.details.peers = Some(Target::Same);
+            self.follow_up(transfer, &victim, view).await?;
+        }
+        Ok(true)
+    }
+
+    /// Runs a fault for which `same` means the victim.
+    async fn follow_up(&self, fault: PlannedFault, victim: &Victim, view: View) -> Result<()> {
+        *self.run.last_hit.lock() = vec![victim.node.clone()];
+        self.run
+            .run_group(&[self.schedule(fault, false)], view)
+            .await
+    }
+
+    /// Waits until the observer has verified the servers, and returns whether it has.
+    async fn verify(&self) -> Result<bool> {
+        let (run, began) = (self.run, Instant::now());
+        let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
+        loop {
+            let is_verified = run.observer.lock().has_verified();
+            let until = Instant::now()
+                + if is_verified {
+                    Duration::ZERO
+                } else {
+                    VERIFICATION_POLL_INTERVAL
+                };
+            let is_over = run.wait(until, None).await? == Go::Stop || began.elapsed() >= timeout;
+            if is_verified || is_over {
+                if let Some(last) = self.episode.lock().faults.last_mut() {
+                    last.pause_ms = began.elapsed().as_millis() as u64 + PAUSE_MARGIN_MS;
+                }
+                return Ok(!is_over);
+            }
+        }
+    }
+
+    /// Gives a fault its number and its start, and adds it to the episode. With `interrupts` it starts at the end of the one
+    /// before it, which makes a replay arm its crash point before that one is healed.
+    fn schedule(&self, mut fault: PlannedFault, interrupts: bool) -> PlannedFault {
+        let mut episode = self.episode.lock();
+        let summary = self.run.summary.lock();
+        let previous = episode.faults.last().or(summary.replay.last());
+        let previous_end = previous.map_or(0, |fault| fault.start_ms + fault.duration_ms);
+        fault.number = self.run.supervisor.next_fault_number();
+        fault.pause_ms = 0;
+        fault.start_ms = if interrupts {
+            previous_end
+        } else {
+            (self.run.ctx.clock.now() / 1_000_000).max(previous_end + 1)
+        };
+        episode.faults.push(fault.clone());
+        fault
+    }
+
+    fn finish_episode(&self, scenario: Scenario, took: Duration, is_verified: bool) {
+        let episode = Episode {
+            is_verified,
+            ..std::mem::take(&mut *self.episode.lock())
+        };
+        let mut summary = self.run.summary.lock();
+        summary.planned += episode.faults.len();
+        summary.replay.extend(episode.faults.iter().cloned());
+        let mut state = self.explorer.state();
+        state.scenarios.note(scenario, took);
+        if !episode.faults.is_empty() {
+            state.log.episodes.push(episode);
+        }
+    }
+}

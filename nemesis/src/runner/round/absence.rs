@@ -1,0 +1,129 @@
+//! Leaves a follower behind until the log no longer reaches back to it, and injects while it catches up.
+//!
+//! Unlike the fault `lag`, this works for stores that do not tell where their log begins: the absence is then lengthened until
+//! the follower reports a snapshot. A replay keeps the follower away for the time that it took.
+
+use super::window::{Window, roles};
+use super::{Round, Victim};
+use crate::explore::scenario::MAX_ABSENCE;
+use crate::explore::{Action, Role, fault};
+use crate::hold::Packets;
+use crate::lag::highest_index;
+use crate::links::Shape;
+use crate::runner::{Go, SETTLE_PAUSE};
+use crate::snapshots::SnapshotCounter;
+use crate::{Kind, PlannedFault, Result, Target, View};
+use std::time::Duration;
+use testbed::NodeId;
+use tokio::time::Instant;
+
+/// Entries that a follower may have received beyond what was committed when it left.
+const ENTRIES_IN_FLIGHT: u64 = 10;
+
+impl Round<'_, '_> {
+    pub(super) async fn catch_up(&self, view: View) -> Result<Option<Victim>> {
+        let (run, fault) = (self.run, self.draw_absence());
+        let Ok(aim) = crate::of(&fault).aim(&fault, &view, &mut self.stream.lock()) else {
+            return Ok(None);
+        };
+        let node = aim.nodes[0].clone();
+        run.unwatched.lock().push(node.clone());
+        let Some((absence, _)) = run.start(&self.schedule(fault, false), aim, || ()).await? else {
+            run.unwatched.lock().clear();
+            return Ok(None);
+        };
+        let began = Instant::now();
+        let goal = self.await_compaction(&node).await?;
+        if let Some(scheduled) = self.episode.lock().faults.last_mut() {
+            scheduled.duration_ms = began.elapsed().as_millis() as u64 * 3 / 2;
+        }
+        let role = roles(&view).into_iter().find(|(other, _)| *other == node);
+        let window = Window::catch_up(
+            node.clone(),
+            role.map_or(Role::Server, |(_, role)| role),
+            goal,
+        );
+        let victim = self.chain(window, Some(absence), &view).await?;
+        self.count_snapshots(&node, &view, victim.is_some()).await;
+        let swallowed_error = false;
+        Ok(victim.or(Some(Victim {
+            node,
+            swallowed_error,
+        })))
+    }
+
+    /// A kill is quickest. After a partition or a hold, old appends race with the snapshot.
+    fn draw_absence(&self) -> PlannedFault {
+        let (kind, variant) = match self.stream.lock().below(6) {
+            0 if self.actions.contains(&Action::CutLink) => {
+                (Kind::Partition, Some(Shape::One.into()))
+            }
+            1 if self.actions.contains(&Action::HoldLink) => {
+                (Kind::Hold, Some(Packets::BothWays.into()))
+            }
+            _ => (Kind::Kill, None),
+        };
+        PlannedFault {
+            variant,
+            ..fault(kind, Target::Follower, 0)
+        }
+    }
+
+    /// Waits until the others should have discarded the entries that the absent node needs. Returns their highest index.
+    async fn await_compaction(&self, absent: &NodeId) -> Result<u64> {
+        let (ctx, began) = (self.run.ctx, Instant::now());
+        let look = || View::without(ctx, std::slice::from_ref(absent));
+        let needed = highest_index(&look().await) + ENTRIES_IN_FLIGHT;
+        let monitor = ctx.system.monitor();
+        let entries_kept = monitor.and_then(|monitor| monitor.entries_kept());
+        let absence = self.explorer.state().scenarios.absence;
+        loop {
+            let view = look().await;
+            let (index, elapsed) = (highest_index(&view), began.elapsed());
+            let first_indexes =
+                Option::<Vec<u64>>::from_iter(view.answers().map(|(_, status)| status.first_index));
+            let is_compacted = match (first_indexes, entries_kept) {
+                (Some(first), _) => first.iter().all(|first| *first > needed),
+                (None, Some(kept)) if index > 0 => index > needed + kept && elapsed >= absence,
+                (None, _) => elapsed >= absence,
+            };
+            if is_compacted
+                || elapsed >= MAX_ABSENCE
+                || self.run.wait(Instant::now() + SETTLE_PAUSE, None).await? == Go::Stop
+            {
+                return Ok(index);
+            }
+        }
+    }
+
+    /// Counts the follower's new snapshots. An injection may have reset its counter, so none proves nothing then.
+    async fn count_snapshots(&self, node: &NodeId, before: &View, was_hit: bool) {
+        let status = self.run.ctx.status(node, Duration::from_secs(1)).await.ok();
+        let counts = status.as_ref().is_some_and(|status| {
+            status
+                .snapshots_installed
+                .or(status.snapshots_installed_total)
+                .is_some()
+        });
+        let Some((mut before, status)) =
+            before.status(node).cloned().zip(status).filter(|_| counts)
+        else {
+            return self.explorer.state().scenarios.note_catch_up(None);
+        };
+        if self
+            .episode
+            .lock()
+            .faults
+            .iter()
+            .any(|fault| fault.kind.silences())
+        {
+            before.snapshots_installed = Some(0);
+        }
+        let installed = SnapshotCounter::new(&before).observe(&status);
+        let mut state = self.explorer.state();
+        *state.log.snapshots_installed.get_or_insert(0) += installed;
+        if installed > 0 || !was_hit {
+            state.scenarios.note_catch_up(Some(installed > 0));
+        }
+    }
+}

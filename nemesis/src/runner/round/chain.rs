@@ -1,0 +1,214 @@
+//! A chain of injections: each crash opens a window on the recovery that follows, in which the next one may hit.
+
+use super::window::{Reached, Window};
+use super::{Round, Victim};
+use crate::crash_point::trap::Trap;
+use crate::explore::{Action, Hit, Phase, Role, fault};
+use crate::runner::aiming::WHEN;
+use crate::runner::injection::Injection;
+use crate::{Aim, Error, Kind, PlannedFault, Result, Target, View};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// After so many injections in a row, only new and rare sites are armed. After twice as many, the chain ends.
+const MAX_ROUTINE_INJECTIONS: usize = 3;
+/// A replay waits for each point this many times as long as the exploration did, and at least this long.
+const REPLAY_WAIT_FACTOR: u32 = 3;
+const MIN_REPLAY_WAIT: Duration = Duration::from_secs(2);
+
+impl Round<'_, '_> {
+    /// Injects in this window and in those that follow from it, and heals everything. `in_force` is a fault whose healing
+    /// begins the window's phase.
+    pub(super) async fn chain(
+        &self,
+        window: Window,
+        mut in_force: Option<Injection>,
+        view: &View,
+    ) -> Result<Option<Victim>> {
+        let run = self.run;
+        let (mut next, mut interrupted, mut last) = (Some(window), Vec::new(), None);
+        for injections in 1..=2 * MAX_ROUTINE_INJECTIONS {
+            let Some(mut window) = next.take() else { break };
+            let injected = self.inject_in(&mut window, in_force.take(), &mut interrupted, view);
+            let Some((reached, injection, end)) = injected.await? else {
+                break;
+            };
+            last = Some((
+                reached.node.clone(),
+                reached.action,
+                run.ctx.process(&reached.node),
+            ));
+            in_force = Some(injection);
+            if reached.action == Action::HoldLink && self.can_transfer {
+                self.change_sender(&reached).await?;
+            }
+            run.wait(end, None).await?;
+            next = self.next_window(&window, reached, injections);
+        }
+        if let Some(injection) = in_force {
+            run.announce_healing(&injection).await?;
+            interrupted.push(injection);
+        }
+        // The newest fault restarts the server. The earlier ones then find it running.
+        for injection in interrupted.into_iter().rev() {
+            if let Some((left, error)) = run.heal(injection, None).await? {
+                run.leave_unhealed(left, &error).await?;
+            }
+        }
+        run.unwatched.lock().clear();
+        Ok(last.map(|(node, action, process)| Victim {
+            swallowed_error: action.is_error() && run.ctx.process(&node) == process,
+            node,
+        }))
+    }
+
+    /// Decides whether the server is watched further, and whether all of its sites are armed.
+    fn next_window(&self, window: &Window, reached: Reached, injections: usize) -> Option<Window> {
+        if !reached.action.is_crash() {
+            return None;
+        }
+        let mut next = window
+            .continued()
+            .unwrap_or_else(|| Window::recovery(reached.node));
+        // Leaving a follower behind takes long, so its catch-up is interrupted more often than a recovery.
+        let odds = if next.phase == Phase::CatchUp { 4 } else { 2 };
+        next.only_rare =
+            injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(odds) == 0;
+        Some(next)
+    }
+
+    /// Arms a window, heals the fault that is in force, and injects at the first site that is reached. If that breaks off the
+    /// healing, the fault is added to `interrupted`.
+    async fn inject_in(
+        &self,
+        window: &mut Window,
+        in_force: Option<Injection>,
+        interrupted: &mut Vec<Injection>,
+        view: &View,
+    ) -> Result<Option<(Reached, Injection, Instant)>> {
+        let (run, mut trap) = (self.run, Trap::new(self.run.ctx));
+        let choice = self.arm(window, &mut trap).await;
+        let (window, follows_fault) = (&*window, in_force.is_some());
+        let (healed, is_healed) = watch::channel(!follows_fault);
+        let heal = async {
+            if let Some(injection) = in_force {
+                run.announce_healing(&injection).await?;
+                interrupted.extend(run.heal(injection, None).await?.map(|(left, _)| left));
+            }
+            healed.send_replace(true);
+            Ok(())
+        };
+        let inject = async {
+            let began = Instant::now();
+            let aimed = async {
+                let Some(reached) = self.watch(window, &choice?, &trap, is_healed).await? else {
+                    return Ok(None);
+                };
+                let fault = self.plan_at(&reached, window, follows_fault, began.elapsed());
+                let aim = self.aim_at(&fault, &reached, view, &mut trap).await?;
+                Ok::<_, Error>(Some((reached, fault, aim)))
+            };
+            match aimed.await {
+                Ok(Some((reached, fault, aim))) => {
+                    // A maintenance task has no duration, so what hits it starts at its end too.
+                    let fault =
+                        self.schedule(fault, follows_fault || window.phase == Phase::Maintenance);
+                    return self.inject_at(reached, &fault, aim).await;
+                }
+                Ok(None) => {}
+                Err(error) => tracing::warn!(%error, "cannot inject at a crash point"),
+            }
+            if let Err(error) = trap.keep_only(&[]).await {
+                tracing::warn!(%error, "cannot disarm the crash points");
+            }
+            Ok(None)
+        };
+        let (healed, injected) = tokio::join!(heal, inject);
+        healed.and(injected)
+    }
+
+    /// Returns the fault for a site, as a schedule would have it.
+    fn plan_at(
+        &self,
+        reached: &Reached,
+        window: &Window,
+        follows_fault: bool,
+        waited: Duration,
+    ) -> PlannedFault {
+        let role = window.nodes.iter().find(|(node, _)| *node == reached.node);
+        let on = match role.map(|(_, role)| role) {
+            _ if follows_fault => Target::Same,
+            Some(Role::Leader) => Target::Leader,
+            Some(Role::Follower) => Target::Follower,
+            _ => Target::One,
+        };
+        let mut fault = reached.action.draw_fault(&mut self.stream.lock());
+        let within = MIN_REPLAY_WAIT.max(waited * REPLAY_WAIT_FACTOR);
+        fault.details.wait_for(&reached.site.point, &on, within);
+        fault
+    }
+
+    async fn aim_at(
+        &self,
+        fault: &PlannedFault,
+        reached: &Reached,
+        view: &View,
+        trap: &mut Trap<'_>,
+    ) -> Result<Aim> {
+        let (node, point) = (&reached.node, &reached.site.point);
+        trap.keep_only(std::slice::from_ref(node)).await?;
+        let mut view = view.clone();
+        if reached.action.hits_transfer() {
+            view = View::without(self.run.ctx, std::slice::from_ref(node)).await;
+        }
+        let mut named = fault.clone();
+        if named.target == Target::Matched {
+            named.target = Target::Node(node.clone());
+        }
+        let mut aim = crate::of(&named).aim(&named, &view, &mut self.stream.lock())?;
+        trap.close(&mut aim, node, point).await?;
+        aim.shape
+            .insert(WHEN.into(), format!("{node} reached `{point}`").into());
+        Ok(aim)
+    }
+
+    async fn inject_at(
+        &self,
+        reached: Reached,
+        fault: &PlannedFault,
+        aim: Aim,
+    ) -> Result<Option<(Reached, Injection, Instant)>> {
+        if fault.traits().ends_servers {
+            self.run.unwatched.lock().extend(aim.nodes.iter().cloned());
+        }
+        let started = self.run.start(fault, aim, || ()).await?;
+        let mut state = self.explorer.state();
+        // A failed injection counts as a try too, or it would be repeated without end.
+        state.sites.note_try(&reached.site, reached.action);
+        let Some((injection, end)) = started else {
+            return Ok(None);
+        };
+        state.injections += 1;
+        self.episode.lock().hits.push(Hit {
+            site: reached.site.clone(),
+            action: reached.action,
+            fault: fault.number,
+        });
+        Ok(Some((reached, injection, end)))
+    }
+
+    /// Makes a third server lead while the old leader's transfer is held, so that a newer snapshot overtakes it.
+    async fn change_sender(&self, reached: &Reached) -> Result<()> {
+        let mut transfer = fault(Kind::Transfer, Target::Leader, 0);
+        transfer.details.peers = Some(Target::Others);
+        let transfer = self.schedule(transfer, false);
+        if let [.., hold, transfer] = &mut self.episode.lock().faults[..] {
+            transfer.start_ms = hold.start_ms + 1;
+        }
+        *self.run.last_hit.lock() = vec![reached.node.clone()];
+        self.run
+            .run_group(&[transfer], View::take(self.run.ctx).await)
+            .await
+    }
+}

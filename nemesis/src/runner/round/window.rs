@@ -1,0 +1,238 @@
+//! A window: the time in which some servers are in one phase. Their sites are armed, and what they pass is recorded.
+
+use super::Round;
+use crate::crash_point::trap::Trap;
+use crate::explore::sites::Choice;
+use crate::explore::{Action, Phase, Role, Site};
+use crate::runner::{SETTLE_PAUSE, stopped};
+use crate::servers::STATUS_LIMIT;
+use crate::{Result, View, disks};
+use std::time::Duration;
+use testbed::NodeId;
+use testbed::disk::Point;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep};
+
+/// Maximum time for which a follower's catch-up is watched. Whether it is stuck is for the observer to decide.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it is watched if the store reports no applied index.
+const BLIND_CATCH_UP_TIME: Duration = Duration::from_secs(2);
+/// A phase is watched for this much longer, since servers clean up after they report that they are done.
+const CLEANUP_TIME: Duration = Duration::from_millis(40);
+
+pub(super) struct Window {
+    pub phase: Phase,
+    pub nodes: Vec<(NodeId, Role)>,
+    /// Whether only new and rare sites are armed.
+    pub only_rare: bool,
+    end: End,
+    /// Told when the sites are armed.
+    armed: Option<oneshot::Sender<()>>,
+}
+
+enum End {
+    /// After this time, or else when the awaited sites are overdue.
+    After(Option<Duration>),
+    Signal(watch::Receiver<bool>),
+    /// When the fault before it is healed.
+    Healed,
+    /// When the server has also applied this index.
+    Applied(u64),
+}
+
+/// A node that is frozen at a site.
+pub(super) struct Reached {
+    pub node: NodeId,
+    pub site: Site,
+    pub action: Action,
+}
+
+impl Window {
+    fn new(phase: Phase, nodes: Vec<(NodeId, Role)>, end: End) -> Self {
+        Self {
+            phase,
+            nodes,
+            only_rare: false,
+            end,
+            armed: None,
+        }
+    }
+
+    pub fn steady(view: &View, idle: Option<Duration>) -> Self {
+        Self {
+            only_rare: idle.is_some(),
+            ..Self::new(Phase::Steady, roles(view), End::After(idle))
+        }
+    }
+
+    pub fn maintenance(
+        view: &View,
+        armed: oneshot::Sender<()>,
+        is_done: watch::Receiver<bool>,
+    ) -> Self {
+        Self {
+            armed: Some(armed),
+            ..Self::new(Phase::Maintenance, roles(view), End::Signal(is_done))
+        }
+    }
+
+    pub fn recovery(node: NodeId) -> Self {
+        Self::new(Phase::Recovery, vec![(node, Role::Server)], End::Healed)
+    }
+
+    pub fn catch_up(node: NodeId, role: Role, goal: u64) -> Self {
+        Self::new(Phase::CatchUp, vec![(node, role)], End::Applied(goal))
+    }
+
+    /// Returns the window that continues this catch-up after a fault, or `None` if this is no catch-up.
+    pub fn continued(&self) -> Option<Self> {
+        let End::Applied(goal) = self.end else {
+            return None;
+        };
+        Some(Self::new(
+            self.phase,
+            self.nodes.clone(),
+            End::Applied(goal),
+        ))
+    }
+}
+
+pub(super) fn roles(view: &View) -> Vec<(NodeId, Role)> {
+    let nodes = view.nodes();
+    let role = |node: &NodeId| match view.leader() {
+        Some(leader) if nodes.len() > 1 && leader == node => Role::Leader,
+        Some(leader) if leader != node => Role::Follower,
+        _ => Role::Server,
+    };
+    nodes
+        .iter()
+        .map(|node| (node.clone(), role(node)))
+        .collect()
+}
+
+impl Round<'_, '_> {
+    /// Opens a window, and returns what is to be injected in it.
+    pub(super) async fn arm(&self, window: &mut Window, trap: &mut Trap<'_>) -> Result<Choice> {
+        let (phase, roles) = (
+            window.phase,
+            Vec::from_iter(window.nodes.iter().map(|(_, role)| *role)),
+        );
+        let (choice, has_seen) = {
+            let sites = &mut self.explorer.state().sites;
+            let has_seen = sites.has_seen(phase);
+            if window.only_rare || !has_seen {
+                (Choice::only_rare(phase), has_seen)
+            } else {
+                (
+                    sites.choose(phase, &roles, &self.actions, &mut self.stream.lock()),
+                    true,
+                )
+            }
+        };
+        for (node, _) in &window.nodes {
+            self.drain_points(node).await?;
+        }
+        for (node, role) in window.nodes.iter().filter(|_| has_seen) {
+            let (listed, unarmed) = {
+                let sites = &self.explorer.state().sites;
+                (
+                    sites.armed_if_full(&choice, *role),
+                    sites.unarmed(&choice, *role),
+                )
+            };
+            match listed {
+                Some(points) => trap.arm(node, points).await?,
+                None => trap.arm_all_except(node, unarmed).await?,
+            }
+        }
+        if let Some(armed) = window.armed.take() {
+            let _ = armed.send(());
+        }
+        Ok(choice)
+    }
+
+    /// Waits until a node is frozen at a site, or the window ends. `is_healed` turns true when the fault before it is over.
+    pub(super) async fn watch(
+        &self,
+        window: &Window,
+        choice: &Choice,
+        trap: &Trap<'_>,
+        is_healed: watch::Receiver<bool>,
+    ) -> Result<Option<Reached>> {
+        let began = Instant::now();
+        let frozen = tokio::select! {
+            biased;
+            () = stopped(self.run.stop.clone()) => None,
+            node = trap.sprung() => Some(node?),
+            // A slow machine may not have answered the other query yet.
+            () = self.await_end(window, choice, is_healed) => trap.first_frozen().await?,
+        };
+        let disk = frozen.as_ref().map(|node| disks::of(self.run.ctx, node));
+        let freeze = match disk {
+            Some(disk) => disks::order(&disk?, |disk| disk.frozen()).await??,
+            None => None,
+        };
+        self.record_passes(window.phase, &window.nodes).await;
+        let sites = &mut self.explorer.state().sites;
+        if window.phase == Phase::Steady {
+            sites.note_steady_time(began.elapsed());
+        }
+        let node = window
+            .nodes
+            .iter()
+            .find(|(node, _)| Some(node) == frozen.as_ref());
+        let Some(((node, role), freeze)) = node.zip(freeze) else {
+            sites.note_miss(choice);
+            return Ok(None);
+        };
+        let site = sites.site(window.phase, *role, &freeze.point);
+        let (node, action) = (node.clone(), choice.action_at(&site));
+        Ok(Some(Reached { node, site, action }))
+    }
+
+    async fn await_end(&self, window: &Window, choice: &Choice, is_healed: watch::Receiver<bool>) {
+        stopped(is_healed).await;
+        match &window.end {
+            End::After(time) => {
+                let overdue = self.explorer.state().sites.steady_wait(choice);
+                sleep(time.unwrap_or(overdue)).await;
+            }
+            End::Signal(is_done) => stopped(is_done.clone()).await,
+            End::Healed => {}
+            End::Applied(goal) => {
+                let caught_up = self.await_applied(&window.nodes[0].0, *goal);
+                let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
+            }
+        }
+        sleep(CLEANUP_TIME).await;
+    }
+
+    /// Returns when the server has applied this index, or has exited.
+    async fn await_applied(&self, node: &NodeId, goal: u64) {
+        let ctx = self.run.ctx;
+        if goal == 0 {
+            return sleep(BLIND_CATCH_UP_TIME).await;
+        }
+        while !matches!(ctx.running(node).await, Ok(None)) {
+            let status = ctx.status(node, STATUS_LIMIT).await;
+            if status.is_ok_and(|status| status.applied.or(status.commit) >= Some(goal)) {
+                return;
+            }
+            sleep(SETTLE_PAUSE / 2).await;
+        }
+    }
+
+    /// Records the points that these nodes have passed since they were last asked. A disk that cannot be reached is skipped.
+    pub(super) async fn record_passes(&self, phase: Phase, nodes: &[(NodeId, Role)]) {
+        for (node, role) in nodes {
+            match self.drain_points(node).await {
+                Ok(passed) => self.explorer.state().sites.observe(phase, *role, &passed),
+                Err(error) => tracing::warn!(%node, %error, "cannot list the crash points"),
+            }
+        }
+    }
+
+    async fn drain_points(&self, node: &NodeId) -> Result<Vec<(Point, u64)>> {
+        Ok(disks::order(&disks::of(self.run.ctx, node)?, |disk| disk.drain_points()).await??)
+    }
+}

@@ -1,0 +1,221 @@
+//! From the lines of an exploration to its verdict, its coverage and its merged findings.
+
+use crate::amounts::several;
+use crate::records::explore::{Entry, Exploration, Finding, Outcome, Round, Site, SiteCoverage};
+use checker::Validity;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Maximum share of undecided injections in a valid exploration.
+const MAX_UNDECIDED_SHARE: f64 = 0.1;
+
+/// `results.json` of an exploration.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    pub valid: Validity,
+    pub reason: String,
+    pub exploration: Exploration,
+    /// The time that rounds and reductions have taken.
+    pub seconds: f64,
+    /// The injections of this exploration. `sites` also has those of the one that it continues.
+    pub injections: usize,
+    pub undecided: usize,
+    /// In the order of the store's operations.
+    pub sites: Vec<SiteCoverage>,
+    /// The phases that the store allows, but in which no file operation was seen.
+    pub phases_not_seen: Vec<String>,
+    /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
+    pub snapshots_installed: Option<u64>,
+    pub other_faults: BTreeMap<String, u32>,
+    pub findings: Vec<MergedFinding>,
+    /// Without their injections.
+    pub rounds: Vec<Round>,
+}
+
+/// A finding, and the later ones with the same point and symptom.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MergedFinding {
+    #[serde(flatten)]
+    pub finding: Finding,
+    /// The rounds that found it again.
+    pub also_in: Vec<String>,
+}
+
+impl Summary {
+    pub fn new(exploration: &Exploration, entries: &[Entry]) -> Self {
+        let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
+        let mut sites = exploration.earlier.clone();
+        for entry in entries {
+            match entry {
+                Entry::Sites { sites: known } => add_sites(&mut sites, known),
+                Entry::Round(round) => rounds.push(round.clone()),
+                Entry::Finding(finding) => {
+                    findings.retain(|earlier| earlier.round != finding.round);
+                    findings.push((**finding).clone());
+                }
+                Entry::Other => {}
+            }
+        }
+        let is_seen = |phase: &String| sites.iter().any(|known| known.site.phase == *phase);
+        let mut summary = Self {
+            valid: Validity::Unknown,
+            reason: String::new(),
+            exploration: Exploration {
+                earlier: Vec::new(),
+                ..exploration.clone()
+            },
+            seconds: findings.iter().map(|finding| finding.reduction_s).sum(),
+            injections: 0,
+            undecided: 0,
+            phases_not_seen: exploration
+                .phases
+                .iter()
+                .filter(|phase| !is_seen(phase))
+                .cloned()
+                .collect(),
+            sites,
+            snapshots_installed: None,
+            other_faults: BTreeMap::new(),
+            findings: merge(findings),
+            rounds: Vec::new(),
+        };
+        rounds.into_iter().for_each(|round| summary.add(round));
+        (summary.valid, summary.reason) = summary.verdict();
+        summary
+    }
+
+    /// Returns the sites at which something can be injected.
+    pub fn injectable(&self) -> impl Iterator<Item = &SiteCoverage> {
+        self.sites.iter().filter(|site| !site.actions.is_empty())
+    }
+
+    /// Returns the number of sites at which one of the chosen actions was tried.
+    pub fn sites_tried(&self, is_chosen: impl Fn(&str) -> bool) -> usize {
+        let is_tried = |site: &&SiteCoverage| {
+            site.actions
+                .iter()
+                .any(|(action, tally)| tally.tried > 0 && is_chosen(action))
+        };
+        self.sites.iter().filter(is_tried).count()
+    }
+
+    fn add(&mut self, mut round: Round) {
+        for injection in std::mem::take(&mut round.injections) {
+            self.injections += 1;
+            self.undecided += usize::from(injection.outcome == Outcome::Undecided);
+            let position = position_of(&mut self.sites, &injection.site, None);
+            let tally = self.sites[position]
+                .actions
+                .entry(injection.action)
+                .or_default();
+            tally.tried += 1;
+            tally.survived += u32::from(injection.outcome == Outcome::Survived);
+            tally.failed += u32::from(injection.outcome == Outcome::Failed);
+        }
+        for (kind, count) in &round.other_faults {
+            *self.other_faults.entry(kind.clone()).or_default() += count;
+        }
+        if let Some(installed) = round.snapshots_installed {
+            *self.snapshots_installed.get_or_insert(0) += installed;
+        }
+        self.seconds += round.seconds;
+        self.rounds.push(round);
+    }
+
+    fn verdict(&self) -> (Validity, String) {
+        if let [first, rest @ ..] = &self.findings[..] {
+            let reason = match rest.len() {
+                0 => first.finding.reason.clone(),
+                more => format!(
+                    "{} (and {})",
+                    first.finding.reason,
+                    several(more, "other finding")
+                ),
+            };
+            return (Validity::Invalid, reason);
+        }
+        let mut undecided = self
+            .rounds
+            .iter()
+            .filter(|round| round.valid != Some(Validity::Valid));
+        if let Some(round) = undecided.clone().find(|round| round.bypassed) {
+            return (Validity::Unknown, round.reason.clone());
+        }
+        let why = undecided
+            .next()
+            .map(|round| format!(": {}", round.reason))
+            .unwrap_or_default();
+        let injections = several(self.injections, "injection");
+        if self.injections == 0 {
+            return (
+                Validity::Unknown,
+                format!("nothing was injected at any crash point{why}"),
+            );
+        }
+        if self.undecided as f64 > MAX_UNDECIDED_SHARE * self.injections as f64 {
+            return (
+                Validity::Unknown,
+                format!("{} of {injections} are undecided{why}", self.undecided),
+            );
+        }
+        let (tried, all) = (self.sites_tried(|_| true), self.injectable().count());
+        let mut reason = format!(
+            "no violation in {injections} at {tried} of {}",
+            several(all, "crash point")
+        );
+        if self.undecided > 0 {
+            reason += &format!(", of which {} could not be decided", self.undecided);
+        }
+        (Validity::Valid, reason)
+    }
+}
+
+/// Adds sites in their order. Those of the first start that have since been seen in another phase are left out of later lists.
+fn add_sites(sites: &mut Vec<SiteCoverage>, known: &[(Site, Vec<String>)]) {
+    sites.retain(|site| {
+        !site.actions.is_empty() || known.iter().any(|(other, _)| *other == site.site)
+    });
+    let mut position = None;
+    for (site, actions) in known {
+        let at = position_of(sites, site, position);
+        for action in actions {
+            sites[at].actions.entry(action.clone()).or_default();
+        }
+        position = Some(at);
+    }
+}
+
+/// Returns the position of a site. A new one is inserted behind its predecessor, or else at the end.
+fn position_of(sites: &mut Vec<SiteCoverage>, site: &Site, predecessor: Option<usize>) -> usize {
+    sites
+        .iter()
+        .position(|known| known.site == *site)
+        .unwrap_or_else(|| {
+            let at = predecessor.map_or(sites.len(), |at| at + 1);
+            let (site, actions) = (site.clone(), BTreeMap::new());
+            sites.insert(at, SiteCoverage { site, actions });
+            at
+        })
+}
+
+fn merge(findings: Vec<Finding>) -> Vec<MergedFinding> {
+    let mut merged: Vec<MergedFinding> = Vec::new();
+    for mut finding in findings {
+        let Some(known) = merged
+            .iter_mut()
+            .find(|known| known.finding.is_like(&finding))
+        else {
+            let also_in = Vec::new();
+            merged.push(MergedFinding { finding, also_in });
+            continue;
+        };
+        if finding.is_reproduced && !known.finding.is_reproduced {
+            finding.found_after_s = known.finding.found_after_s;
+            std::mem::swap(&mut known.finding, &mut finding);
+        }
+        known.also_in.push(finding.round);
+    }
+    merged
+}

@@ -1,0 +1,220 @@
+//! What an exploration keeps: a header, and a line for each round, each finding and each change of the known sites.
+//!
+//! Phases, roles, points and actions are stored by their names, so a directory of a later release still opens.
+
+use super::campaign::{Campaign, Header};
+use super::recorded::Program;
+use checker::Validity;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The directory of an exploration.
+pub type Store = Campaign<Exploration>;
+
+/// `explore.json`: what is settled before the first round.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Exploration {
+    pub name: String,
+    pub seed: u64,
+    pub system: String,
+    pub nodes: usize,
+    pub environment: String,
+    /// `ordered` or `posix`.
+    pub filesystem: String,
+    /// The settings that the user has fixed.
+    pub settings: BTreeMap<String, String>,
+    /// The release of shakedown, and when it began.
+    pub version: String,
+    pub started: String,
+    /// For how long it is to search.
+    pub time_s: f64,
+    pub fail_fast: bool,
+    /// Whether findings are reduced to their mildest conditions.
+    pub reduces: bool,
+    /// Present if it is one of several, as `2/8`.
+    pub part: Option<String>,
+    pub program: Option<Program>,
+    /// The phases that the store and the cluster allow.
+    pub phases: Vec<String>,
+    /// The command that continues it.
+    pub resume: String,
+    /// The coverage of the exploration that it continues.
+    pub earlier: Vec<SiteCoverage>,
+}
+
+impl Header for Exploration {
+    const NAME: &'static str = "explore";
+    const LINES: &'static str = "rounds.jsonl";
+    type Line = Entry;
+}
+
+/// One line of `rounds.jsonl`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "entry", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Entry {
+    /// All sites that are known so far, in the order of the store's operations, each with the actions that apply there.
+    Sites {
+        sites: Vec<(Site, Vec<String>)>,
+    },
+    Round(Round),
+    /// A later line for the same run replaces an earlier one.
+    Finding(Box<Finding>),
+    /// A line of a later release.
+    #[serde(other)]
+    Other,
+}
+
+/// A crash point in one phase and role, displayed as `follower, catch-up, after rename snap/*.tmp -> snap/*.db`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Site {
+    pub phase: String,
+    pub role: String,
+    pub point: String,
+}
+
+impl Site {
+    pub fn new(phase: impl ToString, role: impl ToString, point: impl ToString) -> Self {
+        Self {
+            phase: phase.to_string(),
+            role: role.to_string(),
+            point: point.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for Site {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, {}, {}", self.role, self.phase, self.point)
+    }
+}
+
+/// What was injected at one site.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SiteCoverage {
+    #[serde(flatten)]
+    pub site: Site,
+    /// Every action that applies there, also if it was never tried.
+    pub actions: BTreeMap<String, Tally>,
+}
+
+/// The injections of one action at one site. Those that neither survived nor failed are undecided.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Tally {
+    pub tried: u32,
+    pub survived: u32,
+    pub failed: u32,
+}
+
+/// One run with a fresh cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Round {
+    pub seed: u64,
+    /// Its directory, relative to that of the exploration; empty if the run could not be made.
+    pub run: String,
+    pub seconds: f64,
+    /// Unknown only if a check could not decide. A fault that had no effect is merely not counted.
+    pub valid: Option<Validity>,
+    pub reason: String,
+    /// The settings that were drawn for it.
+    pub settings: BTreeMap<String, String>,
+    pub injections: Vec<Injection>,
+    /// How many faults of each kind hit at no particular point.
+    pub other_faults: BTreeMap<String, u32>,
+    /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
+    pub snapshots_installed: Option<u64>,
+    /// Whether the store's writes bypassed the faulty disks. `reason` explains it.
+    pub bypassed: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Injection {
+    #[serde(flatten)]
+    pub site: Site,
+    pub action: String,
+    pub outcome: Outcome,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Outcome {
+    Survived,
+    /// It was part of the episode that a violation is attributed to.
+    Failed,
+    #[default]
+    #[serde(other)]
+    Undecided,
+}
+
+/// A violation, with what is known of its cause. Paths are relative to the directory of the exploration.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The round that found it, and how long the exploration had lasted when that round was checked.
+    pub round: String,
+    pub found_after_s: f64,
+    /// `does-not-recover`, `wrong-data`, `crash`, `wrong-status` or `outage`.
+    pub symptom: String,
+    /// The verdict's reason in `run`.
+    pub reason: String,
+    /// The last injection before the violation; absent if that followed some other fault.
+    pub site: Option<Site>,
+    pub action: Option<String>,
+    /// The faults that lead to it, a line each.
+    pub steps: Vec<String>,
+    /// Whether these faults failed again on a fresh cluster. If not, `spec` repeats the whole round.
+    pub is_reproduced: bool,
+    /// False if the same faults fail at any moment; absent if that was not tried.
+    pub needs_point: Option<bool>,
+    /// The mildest conditions under which it was seen: `no-fault`, `kill`, `lost-data`, `torn-write`, `ordered`, `posix`,
+    /// `io-error`, or the kind of another fault.
+    pub conditions: String,
+    /// The runs that were made to reduce it, and the time that they took.
+    pub attempts: Vec<Attempt>,
+    pub reduction_s: f64,
+    /// The last file operations before the injection, oldest first, and the one at which it hit.
+    pub last_operations: Vec<String>,
+    pub operation: Option<String>,
+    /// The name operations that the power loss undid, and the files that had unsynced data.
+    pub lost_operations: Vec<String>,
+    pub unsynced_files: Vec<String>,
+    /// A sentence about the sync that is missing, if the attempts point to one.
+    pub missing_sync: Option<String>,
+    /// The simplest run that failed, and a spec that repeats it.
+    pub run: String,
+    pub spec: String,
+}
+
+/// One run of a reduction.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// How it differs from the last one that failed.
+    pub change: String,
+    /// How often the faults were injected before it failed or ended.
+    pub repetitions: u32,
+    pub failed: bool,
+    pub run: String,
+}
+
+impl Finding {
+    /// Returns whether both have the same symptom at the same point. One that needs no point matches any.
+    pub fn is_like(&self, other: &Self) -> bool {
+        let point = |finding: &Self| finding.site.as_ref().map(|site| site.point.clone());
+        let is_anywhere = [self, other]
+            .iter()
+            .any(|finding| finding.needs_point == Some(false));
+        self.symptom == other.symptom && (is_anywhere || point(self) == point(other))
+    }
+}
