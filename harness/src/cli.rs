@@ -37,7 +37,7 @@ pub enum Command {
     Convert(convert::Convert),
     /// Make up a history file: of any length, of many models, with a violation if wanted
     GenHistory(gen_history::GenHistory),
-    /// Write the report of a recorded run again and say where it is
+    /// Write the report of a recorded run or an exploration again and say where it is
     Report(report::Report),
     /// List systems with their settings, workloads, faults, models and environments
     List(list::List),
@@ -54,7 +54,7 @@ pub enum Command {
     /// Make an invalid run smaller: fewer faults, less time and load, and it still fails
     #[command(after_long_help = exit::HELP)]
     Shrink(shrink::Shrink),
-    /// Pack an invalid run for the maintainers of the store, who need no shakedown to use it
+    /// Pack an invalid run, or the findings of an exploration, for the maintainers of the store
     Evidence(evidence::Evidence),
     /// Find the first of several programs, releases or commits that fails a test, even if it fails seldom
     #[command(after_long_help = bisect::HELP)]
@@ -67,7 +67,7 @@ pub enum Command {
     Tune(tune::TuneArgs),
     /// Run many tests: thresholds, seeds that failed before first, JUnit, a page, the trend over nights
     Suite(suite::SuiteArgs),
-    /// Put the parts of a suite or a sweep together that several machines ran
+    /// Join the parts of a suite, a sweep or an exploration that several machines ran
     #[command(after_long_help = exit::HELP)]
     Merge(merge::Merge),
     /// Show the runs as web pages, on this machine only: list, nights, reports, live runs, comparisons, trends

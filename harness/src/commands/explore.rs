@@ -1,6 +1,6 @@
 //! `shakedown explore`.
 
-use crate::campaigns::explore::{self, Search};
+use crate::campaigns::explore;
 use crate::campaigns::part::Part;
 use crate::campaigns::{hold, new_folder, same_program};
 use crate::exit::{At as _, Failure, Result, code_of};
@@ -11,7 +11,7 @@ use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Span, Spec};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use results::explore::{Store, Summary};
+use results::explore::Store;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use testbed::disk::Filesystem;
@@ -124,11 +124,8 @@ pub fn run(args: &Explore) -> Result<u8> {
             header.seed,
             store.path().display()
         ));
-        let summary = Search::open(&store, args.binary.clone(), session)?
-            .run()
-            .await?;
+        let (summary, document) = explore::search(&store, args.binary.clone(), session).await?;
         session.progress().finish();
-        let document = explore::publish(&store, &summary)?;
         super::tell(
             &document,
             &summary,
@@ -194,8 +191,7 @@ impl Explore {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut header = explore::header(spec, checked.system.as_ref(), seed);
         if let Some(directory) = &self.earlier {
-            let store = Store::at(directory);
-            let earlier = Summary::new(&store.header().map_err(Failure::usage)?, &store.lines()?);
+            let earlier = Store::at(directory).summary().map_err(Failure::usage)?;
             if earlier.exploration.system != header.system {
                 let why = format!(
                     "this explored {}, not {}",
@@ -203,7 +199,7 @@ impl Explore {
                 );
                 return Err(why).usage_at(directory);
             }
-            header.earlier = earlier.sites;
+            header.earlier = earlier.coverage_to_continue();
         }
         header.environment = session.environment().to_owned();
         header.time_s = self.time.map_or(DEFAULT_TIME, |time| time.0).as_secs_f64();

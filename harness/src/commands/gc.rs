@@ -40,6 +40,7 @@ pub enum Also {
     /// Runs that are invalid or did not pass in their suite, and those that a corpus names
     Failures,
     Suites,
+    /// Runs of sweeps, tunings and explorations
     Sweeps,
 }
 

@@ -1,8 +1,9 @@
 //! `shakedown merge`.
 
-use crate::campaigns::merge;
+use crate::campaigns::explore;
+use crate::campaigns::merge::{self, PartKind};
 use crate::campaigns::sweep::SweepEnd;
-use crate::exit::Result;
+use crate::exit::{Result, code_of};
 use crate::flags::{Output, Pages, RunsFolder};
 use clap::Args;
 use results::sweep::Target;
@@ -22,9 +23,9 @@ pub struct Merge {
 }
 
 pub fn run(args: &Merge) -> Result<u8> {
-    let (contents, folders) = merge::parts(&args.parts)?;
+    let (contents, folders) = merge::newest_parts(&args.parts)?;
     match contents {
-        merge::Kind::Suite => {
+        PartKind::Night => {
             let (night, summary, said) = merge::suite(&folders, &args.store.runs)?;
             super::tell(
                 &said,
@@ -34,7 +35,18 @@ pub fn run(args: &Merge) -> Result<u8> {
             )?;
             Ok(super::suite::code_of(summary.outcome))
         }
-        _ => {
+        PartKind::Exploration => {
+            let store = merge::exploration(&folders, &args.store.runs)?;
+            let summary = store.summary()?;
+            super::tell(
+                &explore::publish(&store, &summary)?,
+                &summary,
+                (args.output, &args.pages),
+                Some(&store.report()),
+            )?;
+            Ok(code_of(summary.valid))
+        }
+        PartKind::Sweep => {
             let store = merge::sweep(&folders, &args.store.runs)?;
             super::sweep::report(
                 Target::default(),

@@ -1,14 +1,16 @@
-//! `shakedown report`: the pages of a judged run, written again.
+//! `shakedown report`: writes the pages of a checked run or of an exploration again.
 
-use crate::exit::{Result, VALID};
+use crate::campaigns::explore;
+use crate::exit::{Failure, Result, VALID};
 use crate::flags::{Output, Pages, RunsFolder};
 use crate::run::judge;
 use clap::Args;
+use results::explore::Store;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct Report {
-    /// Run folder; default: the newest run
+    /// Directory of a run or of an exploration; default: the newest run
     pub run: Option<PathBuf>,
     #[command(flatten)]
     pub store: RunsFolder,
@@ -19,14 +21,19 @@ pub struct Report {
 }
 
 pub fn run(args: &Report) -> Result<u8> {
-    let folder = super::folder(&args.run, &args.store.runs)?;
-    let results = folder.read_results()?;
-    let recorded = folder.recorded(&results, judge::read_history(&folder.history())?)?;
-    let said = judge::show(&folder, &recorded, &results)?;
+    let (said, report) = if let Some(path) = args.run.as_ref().filter(|path| Store::is_one(path)) {
+        let store = Store::at(path);
+        let summary = store.summary().map_err(Failure::usage)?;
+        (explore::publish(&store, &summary)?, store.report())
+    } else {
+        let folder = super::folder(&args.run, &args.store.runs)?;
+        let results = folder.read_results()?;
+        let recorded = folder.recorded(&results, judge::read_history(&folder.history())?)?;
+        (judge::show(&folder, &recorded, &results)?, folder.report())
+    };
     args.pages.write(&said)?;
-    let page = serde_json::json!({ "report": folder.report() });
-    args.output.print_line(&page, || {
-        super::say(format_args!("{}", folder.report().display()))
-    })?;
+    let page = serde_json::json!({ "report": report });
+    args.output
+        .print_line(&page, || super::say(format_args!("{}", report.display())))?;
     Ok(VALID)
 }

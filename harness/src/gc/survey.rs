@@ -56,7 +56,7 @@ impl fmt::Display for Claim {
             Claim::Latest => "runs/latest points at it",
             Claim::Failed => "it failed",
             Claim::Corpus => "a seed that failed refers to it",
-            Claim::Sweep => "it belongs to a sweep",
+            Claim::Sweep => "it belongs to a sweep or an exploration",
             Claim::Suite => "it belongs to a suite",
         })
     }
@@ -89,6 +89,10 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 above.push((folder, Claim::Suite));
             }
             Contents::Sweep | Contents::Tuning => above.push((folder, Claim::Sweep)),
+            // The rounds of an exploration in a night belong to that night.
+            _ if above.is_empty() && results::explore::Store::is_one(&folder) => {
+                above.push((folder, Claim::Sweep));
+            }
             Contents::Comparison | Contents::Other => {
                 let corpus = read_lines::<Failing>(&folder.join(CORPUS)).map_err(Failure::usage)?;
                 let failing = corpus.items.iter();
@@ -155,7 +159,10 @@ fn group(run: &Path, root: &Path, above: Option<&(PathBuf, Claim)>) -> String {
     match above {
         Some((night, Claim::Suite)) => {
             let suite = night.parent().unwrap_or(night);
-            format!("{}/{}", below(suite, root), below(parent, night))
+            // The rounds of an exploration lie deeper in the directory of their test.
+            let path = below(parent, night);
+            let test = path.split('/').next().unwrap_or_default();
+            format!("{}/{test}", below(suite, root))
         }
         _ => below(parent, root),
     }

@@ -13,7 +13,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
 use results::suite::nights::NIGHTS;
-use results::web::collections::{self, Collection, Kind};
+use results::web::collections::{self, Collection, Entry, Kind};
 use results::web::live::Circumstances;
 use results::web::row::{Row, State as RunState};
 use results::web::{self, comparison, list, live, run, trend};
@@ -143,6 +143,10 @@ fn runs(site: &Shared, Query(fields): Fields) -> Answer {
 }
 
 fn one(site: &Shared, Path(id): Path<String>) -> Answer {
+    // A night links to its explorations as it does to its runs.
+    if let Some(id) = Id::parse(&id).filter(|id| site.store.exploration(id).is_some()) {
+        return Ok(Redirect::to(&format!("/collection/{id}")).into_response());
+    }
     let id = site.found(&id)?;
     let row = site
         .nights
@@ -312,20 +316,29 @@ fn nights(site: &Shared, Query(fields): Fields) -> Answer {
 fn all_collections(site: &Shared, (): ()) -> Answer {
     let found = site.found_all()?;
     let ids = found.collections.iter();
-    let all: Vec<Collection> = ids.map(|id| collection(site, id, &found)).collect();
-    shown(collections::render(&all))
+    let all = ids.map(|id| entry(site, id, collection(site, id, &found)));
+    shown(collections::list(all.collect()))
 }
 
 fn one_collection(site: &Shared, Path(id): Path<String>) -> Answer {
     let found = site.found_all()?;
     let id = Id::parse(&id)
         .filter(|id| found.collections.contains(id))
-        .ok_or_else(|| missing("There is no such sweep or suite. It may have been removed."))?;
+        .ok_or_else(|| {
+            missing("There is no such sweep, suite or exploration. It may have been removed.")
+        })?;
     let one = collection(site, &id, &found);
     shown(match (&one.night, id.split().0) {
-        (None, _) | (_, "") => collections::one(&one),
+        (None, _) | (_, "") => entry(site, &id, one).page(),
         (Some(night), suite) => web::nights::one(suite, night, one.report.is_some()),
     })
+}
+
+fn entry(site: &Shared, id: &Id, collection: Collection) -> Entry {
+    match site.store.exploration(id) {
+        Some(store) => Entry::exploration(collection, store.summary().ok().as_ref()),
+        None => Entry::new(collection),
+    }
 }
 
 fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
@@ -345,6 +358,8 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
         "suite.json",
         "repeats.jsonl",
         "suite.jsonl",
+        "explore.json",
+        "rounds.jsonl",
         "results.json",
         "compare.html",
     ];
@@ -365,7 +380,19 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     }
 }
 
+/// Renders the report of an exploration from its records, which are ahead of its `report.html` until it has finished.
+fn exploration_report(site: &Shared, path: &str) -> Option<Response> {
+    let id = Id::parse(path.strip_suffix("/report.html")?)?;
+    let store = site.store.exploration(&id)?;
+    let page = results::explore::document(&store.summary().ok()?, store.path()).html();
+    let policy = [(header::CONTENT_SECURITY_POLICY, web::POLICY_OF_REPORTS)];
+    Some((policy, Html(page)).into_response())
+}
+
 fn file(site: &Shared, Path(path): Path<String>) -> Answer {
+    if let Some(report) = exploration_report(site, &path) {
+        return Ok(report);
+    }
     let opened = Name::split(&path).and_then(|(id, name)| {
         let (file, metadata) = site.store.open(&id, &name).ok()?;
         Some(files::answer(&name, file, metadata.len()))

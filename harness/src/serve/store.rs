@@ -6,7 +6,7 @@
 
 use crate::run_store::{self, Contents};
 use itertools::Itertools;
-use results::Folder;
+use results::{Folder, explore};
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -16,7 +16,7 @@ use std::time::SystemTime;
 /// Longer addresses are nobody's.
 const LENGTH_MAX: usize = 1_024;
 
-const FILES: [&str; 27] = [
+const FILES: [&str; 31] = [
     "report.html",
     "results.json",
     "spec.yaml",
@@ -40,6 +40,10 @@ const FILES: [&str; 27] = [
     "calibration.jsonl",
     "suite.json",
     "suite.jsonl",
+    "explore.json",
+    "explore.yaml",
+    "rounds.jsonl",
+    "finding.yaml",
     "compare.html",
     "compare.json",
     "compare.md",
@@ -118,7 +122,7 @@ pub struct Store {
 #[derive(Clone, Debug, Default)]
 pub struct Listing {
     pub runs: Vec<Id>,
-    /// Folders of sweeps and suites.
+    /// Directories of sweeps, suites and explorations.
     pub collections: Vec<Id>,
 }
 
@@ -149,6 +153,15 @@ impl Store {
 
     pub fn run(&self, id: &Id) -> Option<Folder> {
         Folder::open(&self.folder(id)?).ok()
+    }
+
+    /// Returns the exploration in this directory, unless one of its records is something that [`Self::open`] refuses.
+    pub(super) fn exploration(&self, id: &Id) -> Option<explore::Store> {
+        self.metadata(id, "explore.json")?;
+        let directory = self.folder(id)?;
+        let has_rounds = fs::symlink_metadata(directory.join("rounds.jsonl")).is_ok();
+        let is_readable = !has_rounds || self.metadata(id, "rounds.jsonl").is_some();
+        is_readable.then(|| explore::Store::at(&directory))
     }
 
     /// Opens a file for reading.
@@ -209,6 +222,9 @@ impl Store {
         for (path, contents) in run_store::folders(&self.root).flatten() {
             let below = path.strip_prefix(&self.root).ok().and_then(Path::to_str);
             match (contents, below.and_then(Id::parse)) {
+                (Contents::Other, Some(id)) if explore::Store::is_one(&path) => {
+                    found.collections.push(id);
+                }
                 (Contents::Other, _) | (_, None) => {}
                 (Contents::Run, Some(id)) => found.runs.push(id),
                 (_, Some(id)) => found.collections.push(id),

@@ -8,6 +8,7 @@ mod crash_points;
 mod disk;
 mod earlier;
 mod evidence;
+mod explorations;
 mod faults;
 mod filesystem;
 mod gc;

@@ -1,7 +1,10 @@
 //! From the lines of an exploration to its verdict, its coverage and its merged findings.
 
 use crate::amounts::several;
-use crate::records::explore::{Entry, Exploration, Finding, Outcome, Round, Site, SiteCoverage};
+use crate::records::explore::{
+    Entry, Exploration, Finding, Outcome, Round, Site, SiteCoverage, Store, Tally,
+};
+use crate::records::folder::Result;
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -41,6 +44,13 @@ pub struct MergedFinding {
     pub finding: Finding,
     /// The rounds that found it again.
     pub also_in: Vec<String>,
+}
+
+impl Store {
+    /// Returns what the exploration has shown so far. It may still be running.
+    pub fn summary(&self) -> Result<Summary> {
+        Ok(Summary::new(&self.header()?, &self.lines()?))
+    }
 }
 
 impl Summary {
@@ -99,6 +109,16 @@ impl Summary {
                 .any(|(action, tally)| tally.tried > 0 && is_chosen(action))
         };
         self.sites.iter().filter(is_tried).count()
+    }
+
+    /// Returns the coverage that a later exploration starts from. What has failed counts as untried, so it is tried again early.
+    pub fn coverage_to_continue(&self) -> Vec<SiteCoverage> {
+        let mut sites = self.sites.clone();
+        let tallies = sites.iter_mut().flat_map(|site| site.actions.values_mut());
+        for tally in tallies.filter(|tally| tally.failed > 0) {
+            *tally = Tally::default();
+        }
+        sites
     }
 
     fn add(&mut self, mut round: Round) {
@@ -219,3 +239,6 @@ fn merge(findings: Vec<Finding>) -> Vec<MergedFinding> {
     }
     merged
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

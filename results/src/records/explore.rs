@@ -43,6 +43,16 @@ pub struct Exploration {
     pub resume: String,
     /// The coverage of the exploration that it continues.
     pub earlier: Vec<SiteCoverage>,
+    /// False while it runs, and after it was interrupted or killed.
+    pub finished: bool,
+}
+
+impl Exploration {
+    /// Returns whether both test the same store under the same conditions, so that their coverage adds up.
+    pub fn has_subject_of(&self, other: &Self) -> bool {
+        (&self.system, self.nodes, &self.filesystem, &self.settings)
+            == (&other.system, other.nodes, &other.filesystem, &other.settings)
+    }
 }
 
 impl Header for Exploration {
@@ -110,6 +120,12 @@ pub struct Tally {
     pub tried: u32,
     pub survived: u32,
     pub failed: u32,
+}
+
+impl Tally {
+    pub fn undecided(&self) -> u32 {
+        self.tried.saturating_sub(self.survived + self.failed)
+    }
 }
 
 /// One run with a fresh cluster.

@@ -82,7 +82,7 @@ pub fn render(results: &Results) -> String {
 }
 
 impl Case {
-    fn of(class: &str, name: &str, severity: Option<Severity>, reason: &str) -> Self {
+    pub(crate) fn of(class: &str, name: &str, severity: Option<Severity>, reason: &str) -> Self {
         Self {
             class: class.to_owned(),
             name: name.to_owned(),

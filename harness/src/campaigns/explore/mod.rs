@@ -87,11 +87,33 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     header
 }
 
+/// Runs or resumes the exploration in a directory that the caller holds, and publishes it.
+pub(crate) async fn search(
+    store: &Store,
+    binary: Option<PathBuf>,
+    session: &Session,
+) -> Result<(Summary, Document)> {
+    let publish_as = |finished| -> Result<(Summary, Document)> {
+        let mut header = store.header()?;
+        header.finished = finished;
+        store.settle(&header)?;
+        let summary = store.summary()?;
+        let document = publish(store, &summary)?;
+        Ok((summary, document))
+    };
+    // A kill must not leave the documents of an earlier, finished search behind.
+    publish_as(false)?;
+    let searched = Search::open(store, binary, session)?.run().await;
+    let published = publish_as(searched.is_ok() && !session.interrupt().happened());
+    searched.and(published)
+}
+
 /// Writes the results and the report of an exploration into its directory, and returns the report.
 pub(crate) fn publish(store: &Store, summary: &Summary) -> Result<Document> {
     let document = results::explore::document(summary, store.path());
     store.write("results.json", &serde_json::to_string_pretty(summary)?)?;
     store.write("report.html", &document.html())?;
+    store.write("junit.xml", &results::explore::junit(summary, store.path()))?;
     Ok(document)
 }
 

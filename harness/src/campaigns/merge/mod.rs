@@ -1,14 +1,17 @@
-//! Parts of a suite or a sweep that several machines ran, put together as if one had run them all.
+//! Parts of a suite, a sweep or an exploration that several machines ran, put together as if one had run them all.
 
+mod explorations;
 mod suites;
 mod sweeps;
 
+pub(crate) use explorations::exploration;
 pub use suites::suite;
 pub use sweeps::sweep;
 
 use crate::exit::{At as _, Failure, Result};
 use crate::run_store::{self, Contents};
 use itertools::Itertools;
+use results::explore;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -19,25 +22,52 @@ pub enum Kind {
     Sweep,
 }
 
+/// Like [`Kind`], which cannot get new variants, with explorations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PartKind {
+    Night,
+    Sweep,
+    Exploration,
+}
+
 /// The folder of the newest night or sweep in or below each of these, all of one kind.
 pub fn parts(named: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
-    let mut found: Option<(Kind, Vec<PathBuf>)> = None;
+    match newest_parts(named)? {
+        (PartKind::Night, parts) => Ok((Kind::Suite, parts)),
+        (PartKind::Sweep, parts) => Ok((Kind::Sweep, parts)),
+        (PartKind::Exploration, parts) => {
+            Err("this is an exploration, not a night or a sweep").usage_at(&parts[0])
+        }
+    }
+}
+
+/// Like [`parts`], with explorations. One that is a test of a night counts as part of that night.
+pub(crate) fn newest_parts(named: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)> {
+    let mut found: Option<(PartKind, Vec<PathBuf>)> = None;
     for folder in named {
-        let below = run_store::folders(folder).collect::<Result<Vec<_>>>()?;
-        let parts = below
+        let mut parts: Vec<(PathBuf, PartKind)> = Vec::new();
+        for below in run_store::folders(folder) {
+            let (path, contents) = below?;
+            let is_nested = parts.last().is_some_and(|(last, _)| path.starts_with(last));
+            let kind = match contents {
+                Contents::Night => PartKind::Night,
+                Contents::Sweep => PartKind::Sweep,
+                _ if explore::Store::is_one(&path) && !is_nested => PartKind::Exploration,
+                _ => continue,
+            };
+            parts.push((path, kind));
+        }
+        let newest = parts
             .into_iter()
-            .filter_map(|(path, contents)| match contents {
-                Contents::Night => Some((path, Kind::Suite)),
-                Contents::Sweep => Some((path, Kind::Sweep)),
-                _ => None,
-            });
-        let newest = parts.max_by(|a, b| a.0.file_name().cmp(&b.0.file_name()));
-        let Some((newest, contents)) = newest else {
-            return Err("there is neither a night of a suite nor a sweep in it").usage_at(folder);
+            .max_by(|a, b| a.0.file_name().cmp(&b.0.file_name()));
+        let Some((newest, kind)) = newest else {
+            return Err("there is neither a night of a suite nor a sweep nor an exploration in it")
+                .usage_at(folder);
         };
-        let (first, all) = found.get_or_insert((contents, Vec::new()));
-        if *first != contents {
-            return Err("suites and sweeps can't be merged with each other").usage_at(&newest);
+        let (first, all) = found.get_or_insert((kind, Vec::new()));
+        if *first != kind {
+            return Err("explorations, suites and sweeps can't be merged with each other")
+                .usage_at(&newest);
         }
         if all.contains(&newest) {
             return Err("named twice").usage_at(&newest);

@@ -67,7 +67,8 @@ impl Standing<'_> {
             .iter()
             .filter(|run| run.ended == Ended::Invalid && run.because != Because::Rerun);
         violations.filter_map(move |run| {
-            let test = self.position(&run.test)?;
+            let test = self.position(&run.test);
+            let test = test.filter(|test| !self.suite.tests[*test].is_exploration())?;
             seen[test] += 1;
             let again = self.made.iter().filter(|other| {
                 other.because == Because::Rerun

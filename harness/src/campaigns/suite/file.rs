@@ -2,6 +2,7 @@
 
 use super::board::{Known, control_of};
 use super::spec::{Overrides, Seeds, Suite, Test};
+use crate::campaigns::explore;
 use crate::campaigns::vary::{self, Axes};
 use crate::spec::paths::{resolve_field, resolve_fields};
 use crate::spec::{Span, Spec, check_name};
@@ -60,6 +61,7 @@ struct Extras {
     repeats: Option<u32>,
     seeds: Option<Vec<u64>>,
     expect: Mapping,
+    explore: Option<Span>,
     finds: Option<String>,
     from: Option<String>,
     release: Option<String>,
@@ -86,11 +88,12 @@ impl Extras {
 }
 
 /// Their names.
-const EXTRAS: [&str; 14] = [
+const EXTRAS: [&str; 15] = [
     "name",
     "repeats",
     "seeds",
     "expect",
+    "explore",
     "finds",
     "from",
     "vary",
@@ -189,6 +192,17 @@ impl File<'_> {
                 .map_err(|error| error.of(&entry.called))?;
             if extras.name.is_empty() && extras.vary.is_empty() {
                 return Err(self.refuse(&entry, "name: a test needs one"));
+            }
+            let not_for_explorations = [
+                ("time", fields.contains_key("time")),
+                ("expect", !extras.expect.is_empty()),
+                ("finds", extras.finds.is_some()),
+            ];
+            if extras.explore.is_some()
+                && let Some((field, _)) = not_for_explorations.iter().find(|(_, given)| *given)
+            {
+                let problem = format!("{field}: cannot be combined with `explore`");
+                return Err(self.refuse(&entry, problem));
             }
             let fields = resolve_fields(fields, self.origin);
             let fields = self.over_file(&entry, extras.from.as_deref(), fields)?;
@@ -382,7 +396,10 @@ impl File<'_> {
                 called: format!("test {name}"),
                 path: entry.path.clone(),
             };
-            tests.push(Test {
+            if let Some(time) = extras.explore {
+                spec = exploration_fields(&spec, time).map_err(|why| self.refuse(&entry, why))?;
+            }
+            let mut test = Test {
                 spec: self.spec_of(&entry, spec, &name)?,
                 seeds: seeds.clone(),
                 expect: expect.clone(),
@@ -390,7 +407,13 @@ impl File<'_> {
                 known: extras.known(),
                 release: extras.release.clone(),
                 binary: None,
-            });
+            };
+            if extras.explore.is_some() {
+                // An exploration has no metrics that the suite's thresholds could apply to.
+                test.expect = Expectations::default();
+                test.mark_as_exploration();
+            }
+            tests.push(test);
         }
         Ok(tests)
     }
@@ -422,6 +445,17 @@ impl File<'_> {
         checked.map_err(|error| self.refuse(entry, error))?;
         Ok(spec)
     }
+}
+
+/// Returns the fields of a test over the defaults of `shakedown explore`.
+fn exploration_fields(fields: &Mapping, time: Span) -> crate::exit::Result<Mapping> {
+    crate::spec::within(&[("explore", time.0.as_secs(), 1, 86_400)])?;
+    let defaults = explore::default_spec(fields.get("system").and_then(Value::as_str))?;
+    let mut all: Mapping = serde_yaml::from_value(serde_yaml::to_value(defaults)?)?;
+    all.remove("name");
+    merge(&mut all, fields);
+    all.insert("time".into(), time.to_string().into());
+    Ok(all)
 }
 
 /// Lays fields over others. Settings are joined, everything else is replaced.

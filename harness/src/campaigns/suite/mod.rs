@@ -4,9 +4,11 @@
 //! [`runner`] runs it, keeps a line of each run as it ends, and goes on where a night was cut short.
 //! [`health`] watches the machine meanwhile, [`shrinking`] makes violations small, [`publish`] writes the pages.
 //! [`github`] tells a build on GitHub what was found. [`board`] counts how often known bugs were found.
+//! `exploring` runs the tests that are explorations.
 
 pub mod board;
 pub mod choice;
+mod exploring;
 mod file;
 pub mod github;
 mod health;

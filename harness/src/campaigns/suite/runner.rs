@@ -3,7 +3,7 @@
 use super::choice::{self, Standing};
 use super::health::Health;
 use super::spec::{Suite, Test};
-use super::{Copies, shrinking};
+use super::{Copies, exploring, shrinking};
 use crate::campaigns::Unmade;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
@@ -46,6 +46,8 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Re
         let failing = corpus
             .iter()
             .filter(|failing| failing.test == test.name() && !seeds.contains(&failing.seed));
+        // The seed of an exploration does not determine where it injects.
+        let failing = failing.filter(|_| !test.is_exploration());
         let failing: Vec<u64> = failing.map(|failing| failing.seed).take(room).collect();
         room -= failing.len();
         tests.push(suite::Test {
@@ -56,7 +58,7 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Re
             seeds,
             corpus: failing,
             takes_s: choice::takes(test, history).as_secs_f64(),
-            spec: serde_json::to_value(&test.spec)?,
+            spec: test.planned_spec()?,
         });
     }
     Ok(Plan {
@@ -86,7 +88,8 @@ impl Runner<'_> {
         let mut cut = false;
         let left = |budget: Option<Duration>| budget.map(|all| all.saturating_sub(begun.elapsed()));
         let mut to_shrink = shrinking::time(self.suite.shrink.map(|time| time.0), self.budget);
-        let mut shrunk = BTreeSet::new();
+        let explorations = self.suite.tests.iter().filter(|test| test.is_exploration());
+        let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
         tidied(session, self.tidy_after_kill());
         while !cut {
             let mut so_far = Summary::of(self.plan, made.clone(), true, Vec::new());
@@ -138,6 +141,10 @@ impl Runner<'_> {
             self.history.append(&run)?;
             if run.ended == Ended::Invalid && run.because != Because::Rerun {
                 self.corpus.append(&Failing::of(&run, self.plan))?;
+            }
+            if test.is_exploration() && run.ended == Ended::Valid {
+                let remark = format!("Exploration {}: {}.", run.test, run.reason);
+                self.remarks.push(remark);
             }
             let is_too_much = unmade.is_too_much(run.ended != Ended::Broken);
             made.push(run);
@@ -204,10 +211,6 @@ impl Runner<'_> {
         let begun = Instant::now();
         let health = Health::watch();
         let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ");
-        let (spec, binary) = (test.spec.clone(), self.binary_of(test.name()));
-        let judged = session
-            .run(spec, next.seed, binary, self.night.path())
-            .await;
         let mut run = Run {
             night: self.plan.night.clone(),
             number,
@@ -215,14 +218,23 @@ impl Runner<'_> {
             seed: next.seed,
             because: next.because,
             started: started.to_string(),
-            took_s: (begun.elapsed().as_secs_f64() * 1e3).round() / 1e3,
-            trouble: health.trouble(self.night.path()),
             load: test.load(),
             ..Run::default()
         };
-        let unmade = judged.as_ref().err().map_or(Blame::Machine, blame_for);
-        match judged {
-            Ok(judged) => self.fill(&mut run, test, &judged),
+        let binary = self.binary_of(test.name());
+        let made = if test.is_exploration() {
+            exploring::explore(session, self.night, test, binary, &mut run).await
+        } else {
+            let judged = session.run(test.spec.clone(), next.seed, binary, self.night.path());
+            judged
+                .await
+                .map(|judged| self.fill(&mut run, test, &judged))
+        };
+        run.took_s = (begun.elapsed().as_secs_f64() * 1e3).round() / 1e3;
+        run.trouble = health.trouble(self.night.path());
+        let unmade = made.as_ref().err().map_or(Blame::Machine, blame_for);
+        match made {
+            Ok(()) => {}
             // What the user got wrong is said at once, unless it would hide what runs before it found.
             Err(failure @ Failure::Usage(_)) if number == 1 => return Err(failure),
             Err(failure) => {
@@ -236,6 +248,9 @@ impl Runner<'_> {
                 session,
                 match run.ended {
                     Ended::Broken => remove_data_of_unfinished(self.night.path()),
+                    _ if test.is_exploration() => {
+                        exploring::remove_data_of_findings(&self.night.path().join(&run.run))
+                    }
                     _ => remove_data(&self.night.path().join(&run.run)),
                 },
             );

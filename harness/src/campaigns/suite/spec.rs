@@ -1,15 +1,20 @@
 //! A suite and its tests. What is wrong with them is refused before anything runs.
 
 use super::file;
+use crate::campaigns::explore;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
 use crate::run::recovery;
 use crate::run::workload;
-use crate::spec::{Span, Spec};
+use crate::spec::{Setting, Span, Spec};
 use itertools::Itertools;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
+
+/// Key in the settings of a test's spec that marks the test as an exploration. [`Test`] cannot get new fields without breaking
+/// struct literals.
+const EXPLORE: &str = "suite:explore";
 
 /// A suite.
 #[derive(Clone, Debug)]
@@ -85,12 +90,15 @@ impl Suite {
         let mut all = Vec::new();
         for test in &self.tests {
             test.check_finds(origin)?;
-            let checked =
-                prepare::check(test.spec.clone(), binary.or(test.binary.as_ref()).cloned())
-                    .map_err(|failure| {
-                        failure.of(format_args!("{origin}: test {}", test.name()))
-                    })?;
-            all.push(checked);
+            let binary = binary.or(test.binary.as_ref()).cloned();
+            let checked = if test.is_exploration() {
+                let spec = test.exploration_spec();
+                spec.and_then(|spec| prepare::check_explorable(spec, binary))
+            } else {
+                prepare::check(test.spec.clone(), binary)
+            };
+            let name = test.name();
+            all.push(checked.map_err(|failure| failure.of(format_args!("{origin}: test {name}")))?);
         }
         let has_servers = |checked: &Checked| checked.system.servers().is_some();
         let decisive = all.into_iter().find_or_last(has_servers);
@@ -101,6 +109,33 @@ impl Suite {
 impl Test {
     pub fn name(&self) -> &str {
         &self.spec.name
+    }
+
+    /// Returns whether it is an exploration that lasts for the `time` of its spec.
+    pub(super) fn is_exploration(&self) -> bool {
+        self.spec.settings.contains_key(EXPLORE)
+    }
+
+    pub(super) fn mark_as_exploration(&mut self) {
+        let settings = &mut self.spec.settings;
+        settings.insert(EXPLORE.into(), Setting(String::new()));
+    }
+
+    /// Returns what the rounds of its exploration have in common.
+    pub(super) fn exploration_spec(&self) -> Result<Spec> {
+        let mut spec = self.spec.clone();
+        spec.settings.remove(EXPLORE);
+        explore::base_spec(spec)
+    }
+
+    /// Returns its spec as the plan of a night records it.
+    pub(super) fn planned_spec(&self) -> Result<serde_json::Value> {
+        if !self.is_exploration() {
+            return Ok(serde_json::to_value(&self.spec)?);
+        }
+        let mut fields = serde_json::to_value(self.exploration_spec()?)?;
+        fields["explore"] = self.spec.time.to_string().into();
+        Ok(fields)
     }
 
     /// The check that has to find a violation must be one that judges this test.

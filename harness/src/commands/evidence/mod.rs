@@ -1,4 +1,4 @@
-//! `shakedown evidence`: one archive of an invalid run, for people who don't have this program.
+//! `shakedown evidence`: one archive of an invalid run or of an exploration's findings, for people who don't have this program.
 
 mod readme;
 mod replay;
@@ -11,6 +11,7 @@ use checker::history::faults::FaultRecord;
 use checker::{History, ProcessId};
 use clap::Args;
 use flate2::write::GzEncoder;
+use results::explore::{MergedFinding, Store};
 use results::{Folder, Results};
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +20,7 @@ use systems::described::Description;
 
 #[derive(Debug, Args)]
 pub struct Evidence {
-    /// Folder of an invalid run
+    /// Directory of an invalid run, or of an exploration with findings
     pub run: PathBuf,
     /// The archive to write; default: evidence-NAME-SEED.tar.gz
     #[arg(long, value_name = "FILE")]
@@ -39,6 +40,7 @@ struct Case {
     faults: Vec<FaultRecord>,
     description: Option<&'static Description>,
     settings: BTreeMap<String, String>,
+    finding: Option<MergedFinding>,
 }
 
 impl Case {
@@ -72,6 +74,7 @@ impl Case {
         files.sort();
         Ok(Self {
             files,
+            finding: finding_of(folder.path()),
             settings: description
                 .map(|store| store.settle(&chosen))
                 .transpose()?
@@ -110,38 +113,99 @@ fn list(run: &Path, below: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-fn pack(case: &Case, name: &Path, texts: &[(&str, String)]) -> io::Result<Vec<u8>> {
-    let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), flate2::Compression::default()));
-    for (file, text) in texts {
-        let mut header = tar::Header::new_gnu();
-        header.set_metadata(&case.folder.join("spec.yaml").metadata()?);
-        header.set_size(text.len() as u64);
-        archive.append_data(&mut header, name.join(file), text.as_bytes())?;
-    }
-    for file in &case.files {
-        archive.append_path_with_name(case.folder.join(file), name.join("run").join(file))?;
-    }
-    archive.into_inner()?.finish()
+/// Returns the finding that a run shows, if it is the run of a finding in an exploration.
+fn finding_of(run: &Path) -> Option<MergedFinding> {
+    let exploration = run.ancestors().find(|path| Store::is_one(path))?;
+    let mut findings = Store::at(exploration).summary().ok()?.findings.into_iter();
+    findings.find(|merged| exploration.join(&merged.finding.run) == run)
 }
 
-pub fn run(args: &Evidence) -> Result<u8> {
-    let case = Case::read(&args.run)?;
-    crate::spec::check_name(&case.stored.run.name).usage_at(&args.run)?;
-    let name = format!("evidence-{}-{}", case.stored.run.name, case.stored.run.seed);
-    let out = args
-        .out
-        .clone()
-        .unwrap_or_else(|| format!("{name}.tar.gz").into());
-    let plan = replay::plan(&case);
+type Archive = tar::Builder<GzEncoder<Vec<u8>>>;
+
+/// Adds a text with the owner, mode and time of the file `like`.
+fn add_text(archive: &mut Archive, path: &Path, text: &str, like: &Path) -> io::Result<()> {
+    let mut header = tar::Header::new_gnu();
+    header.set_metadata(&like.metadata()?);
+    header.set_size(text.len() as u64);
+    archive.append_data(&mut header, path, text.as_bytes())
+}
+
+/// Adds a run and its texts as the directory `name`. Returns why it has no replay script, if it has none.
+fn add_case(archive: &mut Archive, name: &Path, case: &Case) -> Result<Option<String>> {
+    let plan = replay::plan(case);
     let no_replay = plan.as_ref().err().cloned();
-    let mut texts = Vec::from(readme::texts(&case, no_replay.as_deref())?);
+    let mut texts = Vec::from(readme::texts(case, no_replay.as_deref())?);
     if let Ok(plan) = plan {
         texts.extend([
             ("replay.py", include_str!("replay.py").to_owned()),
             ("replay.json", plan.to_string()),
         ]);
     }
-    let archive = pack(&case, Path::new(&name), &texts).usage_at(&args.run)?;
+    let spec = case.folder.join("spec.yaml");
+    for (file, text) in texts {
+        add_text(archive, &name.join(file), &text, &spec).usage_at(&case.folder)?;
+    }
+    for file in &case.files {
+        archive
+            .append_path_with_name(case.folder.join(file), name.join("run").join(file))
+            .usage_at(&case.folder)?;
+    }
+    Ok(no_replay)
+}
+
+/// The top directory of an archive, and why a run in it has no replay script.
+type Packed = (String, Option<String>);
+
+fn pack_run(archive: &mut Archive, run: &Path) -> Result<Packed> {
+    let case = Case::read(run)?;
+    crate::spec::check_name(&case.stored.run.name).usage_at(run)?;
+    let name = format!("evidence-{}-{}", case.stored.run.name, case.stored.run.seed);
+    let no_replay = add_case(archive, Path::new(&name), &case)?;
+    Ok((name, no_replay))
+}
+
+/// Adds the run of each finding as `finding-N`, and a README that lists them.
+fn pack_exploration(archive: &mut Archive, directory: &Path) -> Result<Packed> {
+    let summary = Store::at(directory).summary().map_err(Failure::usage)?;
+    if summary.findings.is_empty() {
+        let why = format!(
+            "the exploration has no finding, so there is nothing to report ({})",
+            summary.reason
+        );
+        return Err(why).usage_at(directory);
+    }
+    let exploration = &summary.exploration;
+    crate::spec::check_name(&exploration.name).usage_at(directory)?;
+    let name = format!("evidence-{}-{}", exploration.name, exploration.seed);
+    let (top, index) = (Path::new(&name), readme::index(&summary));
+    add_text(
+        archive,
+        &top.join("README.md"),
+        &index,
+        &Store::spec(directory),
+    )
+    .usage_at(directory)?;
+    let mut no_replay = None;
+    for (number, merged) in (1..).zip(&summary.findings) {
+        let case = Case::read(&directory.join(&merged.finding.run))?;
+        let why = add_case(archive, &top.join(format!("finding-{number}")), &case)?;
+        no_replay = no_replay.or(why);
+    }
+    Ok((name, no_replay))
+}
+
+pub fn run(args: &Evidence) -> Result<u8> {
+    let mut archive = Archive::new(GzEncoder::new(Vec::new(), flate2::Compression::default()));
+    let (name, no_replay) = if Store::is_one(&args.run) {
+        pack_exploration(&mut archive, &args.run)?
+    } else {
+        pack_run(&mut archive, &args.run)?
+    };
+    let archive = archive.into_inner()?.finish()?;
+    let out = args
+        .out
+        .clone()
+        .unwrap_or_else(|| format!("{name}.tar.gz").into());
     std::fs::write(&out, &archive).usage_at(&out)?;
     let said = serde_json::json!({"archive": out.display().to_string(), "bytes": archive.len(), "replay": no_replay.is_none()});
     args.output.print(&said, || {

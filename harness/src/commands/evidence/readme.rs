@@ -9,7 +9,8 @@ use checker::history::faults::Step;
 use checker::{Phase, Validity};
 use itertools::Itertools;
 use results::Folder;
-use results::report::document::{Block, Document, Facts, Section, Text, code, strong};
+use results::explore::{Summary, finding_section};
+use results::report::document::{Block, Document, Facts, Section, Text, code, link, strong};
 use results::suite::store::Night;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
@@ -85,10 +86,12 @@ fn steps<'h>(
             _ => return None,
         };
         let kind = format!("{} {}", fault.kind, fault.variant);
+        let point = fault.proof.get("point").and_then(|point| point.as_str());
+        let point = point.map(|point| format!(", {point}")).unwrap_or_default();
         Some((
             fault.time,
             format!(
-                "# {}: {step} {}: {}",
+                "# {}: {step} {}: {}{point}",
                 seconds(fault.time),
                 kind.trim(),
                 fault.targets.join(", ")
@@ -157,6 +160,13 @@ fn again(case: &Case, no_replay: Option<&str>) -> Section {
         )
     });
     let mut often = Vec::from_iter(in_its_night(case).into_iter().chain(shrunk));
+    if case
+        .finding
+        .as_ref()
+        .is_some_and(|merged| merged.finding.is_reproduced)
+    {
+        often.push("The attempts above show which variants of these faults failed.".into());
+    }
     if often.is_empty() {
         often.push("This is one run; how often the test fails was not measured.".into());
     }
@@ -167,10 +177,51 @@ fn again(case: &Case, no_replay: Option<&str>) -> Section {
             .say("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, sends the requests and faults of this run, and says in how many tries it saw a violation.")
             .say(Block::Command("without shakedown", "python3 replay.py --tries 5".into())),
     };
-    section.say(Block::Command(
-        "with shakedown, and the same release first in PATH",
-        "shakedown test run/spec.yaml".into(),
-    ))
+    section
+        .say(Block::Command(
+            "with shakedown, and the same release first in PATH",
+            "shakedown test run/spec.yaml".into(),
+        ))
+        .say_all(
+            finding_command(case)
+                .map(|command| Block::Command("the same faults, repeated for longer", command)),
+        )
+}
+
+/// Returns the command that runs the spec of a finding, with the copy of the description that the archive has.
+fn finding_command(case: &Case) -> Option<String> {
+    case.files
+        .iter()
+        .find(|file| file.as_os_str() == "finding.yaml")?;
+    let is_file = systems::registry::file(&case.stored.spec.system).is_some();
+    let copy = case
+        .stored
+        .files
+        .first()
+        .and_then(|file| file.copy.as_ref());
+    let copy = copy
+        .filter(|_| is_file)
+        .map(|copy| format!("run/{}", copy.display()));
+    let flag = copy.iter().flat_map(|copy| ["--system", copy]);
+    let words = ["shakedown", "test", "run/finding.yaml"].into_iter();
+    Some(text::shell::command(words.chain(flag)))
+}
+
+/// Returns the `README.md` that lists the findings of an exploration.
+pub fn index(summary: &Summary) -> String {
+    let findings = (1..).zip(&summary.findings).map(|(number, merged)| {
+        let (name, finding) = (format!("finding-{number}"), &merged.finding);
+        link(&name, format!("{name}/README.md"))
+            + format!(", {}: {}", finding.symptom, finding.reason)
+    });
+    let exploration = &summary.exploration;
+    Document {
+        heading: format!("Findings of an exploration of {}", exploration.system).into(),
+        said: vec!["shakedown injected faults before and after the store's file operations, and checked its recovery and its data. Each directory has one finding and the run that shows it.".into()],
+        sections: vec![Section::new("findings", "Findings").say(Block::List(findings.collect()))],
+        ..Document::default()
+    }
+    .markdown()
 }
 
 fn tested(case: &Case) -> Section {
@@ -259,7 +310,7 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
                     .map(|steps| Block::Verbatim(steps.join("\n"))),
             );
     }
-    let readme = Document {
+    let mut readme = Document {
         heading: format!("A violation in a test of {}", case.stored.run.system).into(),
         said: vec![Text::from(
             "A process is one client, with one request at a time, sent to the server named. Times are of one clock. Below are the requests that contradict each other; around.txt has their neighbours, run/history.jsonl all requests with their whole answers, and run/report.html pictures.",
@@ -272,6 +323,9 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         ],
         ..Document::default()
     };
+    readme
+        .sections
+        .splice(..0, case.finding.as_ref().map(finding_section));
     let around = steps(
         case,
         operations

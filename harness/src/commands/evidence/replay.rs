@@ -3,13 +3,22 @@
 use super::Case;
 use crate::campaigns::shrink::search::invalid_checks;
 use checker::Phase;
-use checker::history::faults::Step;
+use checker::history::faults::{FaultRecord, Step};
 use checker::history::jsonl::single;
 use serde_json::{Value, json};
 
 /// The content of `replay.json`, or why the script can't repeat this run.
 pub fn plan(case: &Case) -> Result<Value, String> {
     let spec = &case.stored.spec;
+    let at_point = |fault: &FaultRecord| fault.proof.contains_key("point");
+    if spec
+        .schedule
+        .iter()
+        .any(|fault| fault.details.when_file().is_some())
+        || case.faults.iter().any(at_point)
+    {
+        return Err("the script cannot stop a server at a file operation; that needs shakedown's faulty disk".into());
+    }
     let store = case.description.filter(|store| store.maelstrom.is_none());
     let store =
         store.ok_or("the script needs a description of the store's servers and requests")?;

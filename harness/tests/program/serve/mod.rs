@@ -3,4 +3,4 @@
 mod browser;
 mod chromium;
 mod http;
-mod site;
+pub mod site;

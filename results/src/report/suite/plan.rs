@@ -28,6 +28,9 @@ pub fn plan(plan: &Plan) -> String {
 
 /// The kinds of fault of a test: those of its schedule, which replaces what the seed would draw.
 fn faults(spec: &Value) -> String {
+    if spec.get("explore").is_some() {
+        return "explore".into();
+    }
     let listed = |name: &str| {
         let items = spec.get(name).and_then(Value::as_array);
         items.into_iter().flatten()

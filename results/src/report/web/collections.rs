@@ -1,8 +1,9 @@
-//! Folders that hold many runs and say something of them together: sweeps, suites and comparisons of builds.
+//! Folders that hold many runs and say something of them together: sweeps, suites, explorations and comparisons of builds.
 
 use super::{Section, encoded, page};
 use crate::amounts::several;
-use crate::report::document::badged;
+use crate::explore;
+use crate::report::document::{Tone, badged};
 use crate::report::suite::verdict;
 use crate::suite::Summary;
 use maud::{Markup, html};
@@ -42,15 +43,74 @@ impl Kind {
     }
 }
 
+/// A collection as the pages show it. Unlike [`Kind`], this can also be an exploration.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    collection: Collection,
+    kind: &'static str,
+    verdict: Option<(Tone, String)>,
+    size: String,
+}
+
+impl Entry {
+    pub fn new(collection: Collection) -> Self {
+        let night = collection.night.as_ref();
+        Self {
+            kind: collection.kind.word(),
+            verdict: night.map(verdict),
+            size: night.map_or_else(|| several(collection.runs, "run"), Summary::size),
+            collection,
+        }
+    }
+
+    /// Returns the entry of an exploration. One whose records can be read always has a report.
+    pub fn exploration(collection: Collection, summary: Option<&explore::Summary>) -> Self {
+        let mut entry = Self::new(collection);
+        entry.kind = "exploration";
+        if let Some(summary) = summary {
+            entry.collection.report = Some("report.html");
+            entry.verdict = Some(explore::verdict(summary));
+            entry.size = format!(
+                "{}, {}",
+                several(summary.injections, "injection"),
+                several(summary.findings.len(), "finding")
+            );
+        }
+        entry
+    }
+
+    /// Returns its page, with its report in place.
+    pub fn page(&self) -> String {
+        let (collection, kind) = (&self.collection, self.kind);
+        let content = html! {
+            p.crumbs { a href="/collections" { "Sweeps and suites" } " / " (collection.id) }
+            h1 { (kind) " " (collection.id) }
+            p { a href={ "/?q=" (encoded(&format!("{}/", collection.id))) } { (collection.runs) " runs" } }
+            (framed(collection, kind))
+        };
+        page(
+            &format!("{kind} {}", collection.id),
+            Section::Collections,
+            content,
+        )
+    }
+}
+
 /// All of them, the one that changed last first.
 pub fn render(collections: &[Collection]) -> String {
-    let mut shown: Vec<&Collection> = collections.iter().collect();
-    shown.sort_by(|a, b| (&b.changed, &b.id).cmp(&(&a.changed, &a.id)));
+    list(collections.iter().cloned().map(Entry::new).collect())
+}
+
+/// Like [`render`], for entries of any kind.
+pub fn list(mut shown: Vec<Entry>) -> String {
+    shown.sort_by(|Entry { collection: a, .. }, Entry { collection: b, .. }| {
+        (&b.changed, &b.id).cmp(&(&a.changed, &a.id))
+    });
     let content = html! {
         h1 { "Sweeps and suites" }
         @if shown.is_empty() {
             p.reason { "None yet." }
-            p { "Make one with " code { "shakedown sweep" } " or " code { "shakedown suite" } "." }
+            p { "Make one with " code { "shakedown sweep" } ", " code { "shakedown suite" } " or " code { "shakedown explore" } "." }
         } @else {
             form #compare method="get" action="/compare" {
                 div.scroll { table.runs {
@@ -58,13 +118,13 @@ pub fn render(collections: &[Collection]) -> String {
                         th title="base of a comparison" { "base" } th title="new in a comparison" { "new" }
                         th { "kind" } th { "verdict" } th { "folder" } th { "made" } th { "changed, UTC" } th { "report" }
                     } }
-                    tbody { @for collection in shown {
+                    tbody { @for Entry { collection, kind, verdict, size } in shown {
                         tr data-run {
                             (super::list::ticks(&collection.id, collection.runs > 0))
-                            td { (collection.kind.word()) }
-                            td { @if let Some((tone, word)) = collection.night.as_ref().map(verdict) { (badged(tone, word)) } }
+                            td { (kind) }
+                            td { @if let Some((tone, word)) = verdict { (badged(tone, word)) } }
                             td { a href={ "/collection/" (collection.id) } { (collection.id) } }
-                            td { (collection.night.as_ref().map_or_else(|| several(collection.runs, "run"), Summary::size)) }
+                            td { (size) }
                             td { (collection.changed) }
                             td data-name="report" { @if collection.report.is_some() { "yes" } @else { "not yet" } }
                         }
@@ -82,20 +142,10 @@ pub fn render(collections: &[Collection]) -> String {
 
 /// One of them, with its report in place.
 pub fn one(collection: &Collection) -> String {
-    let content = html! {
-        p.crumbs { a href="/collections" { "Sweeps and suites" } " / " (collection.id) }
-        h1 { (collection.kind.word()) " " (collection.id) }
-        p { a href={ "/?q=" (encoded(&format!("{}/", collection.id))) } { (collection.runs) " runs" } }
-        (framed(collection))
-    };
-    page(
-        &format!("{} {}", collection.kind.word(), collection.id),
-        Section::Collections,
-        content,
-    )
+    Entry::new(collection.clone()).page()
 }
 
-fn framed(collection: &Collection) -> Markup {
+fn framed(collection: &Collection, kind: &str) -> Markup {
     html! {
         @match collection.report {
             None => p.reason { "It has no report yet: it goes on, or was interrupted." },
@@ -103,7 +153,7 @@ fn framed(collection: &Collection) -> Markup {
                 nav.actions {
                     a.button href={ "/files/" (collection.id) "/" (report) } { "Open the report" }
                     // Links in the report lead on within its frame.
-                    a href={ "/collection/" (collection.id) } { "Back to the report of the " (collection.kind.word()) }
+                    a href={ "/collection/" (collection.id) } { "Back to the report of the " (kind) }
                     @if let Some(file) = collection.markdown { a href={ "/files/" (collection.id) "/" (file) } { (file) } }
                 }
                 iframe.report src={ "/files/" (collection.id) "/" (report) } title="Its report"

@@ -197,3 +197,32 @@ fn flags_change_every_test() {
         "{text}"
     );
 }
+
+#[test]
+fn an_exploration_has_the_defaults_of_explore_and_no_thresholds() {
+    let suite = parsed(&format!(
+        "{SMALL}  - {{name: points, explore: 10m, rate: 100}}"
+    ));
+    let [calm, _, points] = suite.tests.as_slice() else {
+        panic!("{suite:?}")
+    };
+    assert!(points.is_exploration() && !calm.is_exploration());
+    assert_eq!(points.expect.iter().count(), 0);
+    let spec = points.exploration_spec().unwrap();
+    assert_eq!((spec.nodes, spec.rate), (3, 100));
+    assert_eq!(spec.time.to_string(), "10m");
+    assert_eq!(Vec::from_iter(spec.system_settings().keys()), ["sync"]);
+}
+
+#[test]
+fn fields_that_an_exploration_cannot_have_are_refused() {
+    for (fields, problem) in [
+        ("explore: 1m, time: 5s", "time: cannot be combined"),
+        ("explore: 1m, finds: ledger", "finds: cannot be combined"),
+        ("explore: 1m, expect: {rpo.lost: 0}", "expect: cannot be"),
+        ("explore: 0s", "explore: 0 is outside"),
+    ] {
+        let refusal = refusal(&format!("{{name: s, tests: [{{name: a, {fields}}}]}}"));
+        assert!(refusal.contains(problem), "{refusal}");
+    }
+}

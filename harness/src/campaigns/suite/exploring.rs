@@ -1,0 +1,86 @@
+//! Tests that are explorations. Each counts as one run of its night, and continues the coverage of the test's last one.
+//!
+//! An exploration reproduces and reduces its own findings, so the night neither reruns nor shrinks it.
+
+use super::spec::Test;
+use crate::campaigns::shrink::search::invalid_checks;
+use crate::campaigns::{command_line, explore, hold, stamp};
+use crate::exit::{At as _, Result};
+use crate::run::prepare;
+use crate::run::session::Session;
+use crate::run_store::{self, Contents, remove_data};
+use results::Folder;
+use results::explore::{Store, Summary};
+use results::suite::{Night, Run, store};
+use std::path::{Path, PathBuf};
+
+/// Explores with the seed of `run`, or resumes the exploration that the night was interrupted in, and records the result in `run`.
+pub async fn explore(
+    session: &Session,
+    night: &Night,
+    test: &Test,
+    binary: Option<PathBuf>,
+    run: &mut Run,
+) -> Result<()> {
+    let spec = test.exploration_spec()?;
+    let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
+    let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
+    let store = match latest(night, test.name())? {
+        Some((store, last))
+            if store.path().starts_with(night.path())
+                && last.exploration.seed == run.seed
+                && !last.exploration.finished =>
+        {
+            store
+        }
+        last => {
+            let last = last.filter(|(_, last)| last.exploration.has_subject_of(&header));
+            header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
+            header.environment = session.environment().to_owned();
+            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), true);
+            header.program = checked.program()?;
+            let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
+            let directory = night.path().join(test.name()).join(name);
+            header.resume = command_line("explore", &directory, binary.as_deref());
+            Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?
+        }
+    };
+    let _hold = hold(store.path())?;
+    let (summary, _) = explore::search(&store, binary, session).await?;
+    let directory = store.path();
+    let below = directory.strip_prefix(night.path()).unwrap_or(directory);
+    (run.ended, run.run) = (summary.valid.into(), below.display().to_string());
+    let absolute = std::path::absolute(directory).harness_at(directory)?;
+    run.repeat = results::explore::repeat_command(&summary, &absolute).unwrap_or_default();
+    if let Some(first) = summary.findings.first() {
+        let results = Folder::open(&directory.join(&first.finding.run))?.read_results()?;
+        run.checks = invalid_checks(&results).into_iter().collect();
+    }
+    run.reason = summary.reason;
+    Ok(())
+}
+
+/// Removes the servers' data that an exploration has kept with its findings.
+pub fn remove_data_of_findings(directory: &Path) -> Result<()> {
+    for found in run_store::folders(directory) {
+        if let (run, Contents::Run) = found? {
+            remove_data(&run)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the newest exploration of a test that can be read, from this night or an earlier one.
+fn latest(night: &Night, test: &str) -> Result<Option<(Store, Summary)>> {
+    let nights = store::nights(night.path().parent().unwrap_or(night.path()))?;
+    Ok(nights.iter().rev().find_map(|night| {
+        let entries = std::fs::read_dir(night.join(test)).ok()?.flatten();
+        let mut directories = Vec::from_iter(entries.map(|entry| entry.path()));
+        directories.sort();
+        directories.iter().rev().find_map(|directory| {
+            let store = Store::at(directory);
+            let summary = store.summary().ok()?;
+            Some((store, summary))
+        })
+    }))
+}

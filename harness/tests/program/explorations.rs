@@ -1,0 +1,253 @@
+//! Explorations in the other commands: `report`, `serve`, `gc`, `merge`, `suite` and `evidence`.
+
+use crate::faults::can_have;
+use crate::runs::turn;
+use crate::serve::site::Site;
+use crate::systems::store;
+use crate::tools::has;
+use crate::workplace::Workplace;
+use serde_json::{Value, json};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const POINT: &str = "before rename a.tmp -> a";
+const ROUND: &str = "runs/round/20250101T000000Z-1";
+
+fn write(path: &Path, text: impl ToString) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text.to_string()).unwrap();
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn read_json(path: &Path) -> Value {
+    serde_json::from_str(&read(path)).unwrap()
+}
+
+/// Returns the last entry of a directory that is a directory itself.
+fn newest(directory: &Path) -> PathBuf {
+    let entries = fs::read_dir(directory).unwrap();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.is_dir()).max().unwrap()
+}
+
+/// Runs the program, checks its exit code, and returns what it printed.
+#[track_caller]
+fn run(place: &Workplace, args: &[&str], expected: i32) -> String {
+    let (code, stdout, stderr) = place.run(args);
+    assert_eq!(code, expected, "{stdout}{stderr}");
+    stdout + &stderr
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in:\n{text}");
+    }
+}
+
+/// Writes an exploration with one round and one kill at [`POINT`]. `fields` override those of its header.
+fn record(directory: &Path, has_finding: bool, fields: Value) {
+    let mut header = json!({
+        "name": "toy", "system": "checkpointer", "nodes": 1, "filesystem": "ordered", "time_s": 20, "finished": true,
+        "phases": ["steady", "recovery"], "started": directory,
+    });
+    let fields = fields.as_object().unwrap().clone();
+    header.as_object_mut().unwrap().extend(fields);
+    write(&directory.join("explore.json"), header);
+    write(&directory.join("explore.yaml"), "name: toy");
+
+    let (valid, outcome) = if has_finding {
+        ("invalid", "failed")
+    } else {
+        ("valid", "survived")
+    };
+    let site = json!({"phase": "steady", "role": "server", "point": POINT});
+    let mut kill = site.clone();
+    (kill["action"], kill["outcome"]) = ("kill".into(), outcome.into());
+    let mut lines = vec![
+        json!({"entry": "sites", "sites": [[site, ["kill", "eio"]]]}),
+        json!({"entry": "round", "run": ROUND, "seconds": 20, "valid": valid, "injections": [kill]}),
+    ];
+    let round = directory.join(ROUND);
+    if has_finding {
+        lines.push(json!({
+            "entry": "finding", "round": ROUND, "run": ROUND, "spec": format!("{ROUND}/finding.yaml"), "site": site,
+            "symptom": "wrong-data", "reason": "3 appends are lost", "conditions": "kill",
+        }));
+        write(&round.join("finding.yaml"), "name: finding");
+    }
+    let lines = String::from_iter(lines.iter().map(|line| format!("{line}\n")));
+    write(&directory.join("rounds.jsonl"), lines);
+    let spec = "{spec: {workloads: []}, argv: [], run: {seed: 1, started: '2025-01-01T00:00:00Z'}}";
+    write(&round.join("spec.yaml"), spec);
+    write(&round.join("results.json"), json!({"valid": valid}));
+}
+
+fn kills_at_point(summary: &Value) -> &Value {
+    let mut sites = summary["sites"].as_array().unwrap().iter();
+    &sites.find(|site| site["point"] == POINT).unwrap()["actions"]["kill"]["tried"]
+}
+
+#[test]
+fn report_writes_the_documents_of_a_killed_exploration() {
+    let place = Workplace::new();
+    let directory = place.dir.path().join("x");
+    record(&directory, true, json!({"finished": false}));
+    assert_has(&run(&place, &["report", "x"], 0), &["x/report.html"]);
+    let repeat = format!("shakedown test x/{ROUND}/finding.yaml");
+    let page = read(&directory.join("report.html"));
+    assert_has(&page, &[&repeat, "shakedown explore x"]);
+    let junit = read(&directory.join("junit.xml"));
+    assert_has(&junit, &[&repeat, "failures=\"1\" errors=\"1\""]);
+}
+
+#[test]
+fn serve_shows_an_exploration_that_has_written_no_report() {
+    let site = Site::new();
+    let id = "explore/toy/1";
+    record(&site.runs().join(id), false, json!({"finished": false}));
+    let list = site.get("/collections").body;
+    assert_has(&list, &["<td>exploration</td>", "VALID SO FAR", id]);
+    let report = format!("/files/{id}/report.html");
+    assert_has(&site.get(&format!("/collection/{id}")).body, &[&report]);
+    let report = site.get(&report);
+    assert_has(&report.body, &["rename a.tmp -&gt; a", "has not finished"]);
+    assert_has(&report.head, &["sandbox"]);
+    let as_run = site.get(&format!("/run/{id}"));
+    assert_has(&as_run.head, &[&format!("location: /collection/{id}")]);
+}
+
+#[test]
+fn gc_keeps_rounds_like_the_runs_of_sweeps_and_findings_like_failures() {
+    let place = Workplace::new();
+    let runs = place.dir.path().join("runs");
+    let directories = ["explore/a/1", "explore/b/1", "suites/s/1/t/1"].map(|name| runs.join(name));
+    for (directory, has_finding) in directories.iter().zip([false, true, false]) {
+        record(directory, has_finding, json!({}));
+    }
+    write(&runs.join("suites/s/1/suite.json"), "{}");
+    let left_after = |also: &[&str]| {
+        let args = [&["gc", "--keep-days", "1", "--delete"], also].concat();
+        run(&place, &args, 0);
+        directories.each_ref().map(|path| path.join(ROUND).exists())
+    };
+    assert_eq!(left_after(&[]), [true, true, true]);
+    assert_eq!(left_after(&["--also", "sweeps"]), [false, true, true]);
+    assert_eq!(left_after(&["--also", "suites"]), [false, true, false]);
+    assert!(directories[0].join("rounds.jsonl").exists());
+}
+
+#[test]
+fn merge_adds_up_the_parts_and_counts_their_common_past_once() {
+    let place = Workplace::new();
+    let kills = json!({"kill": {"tried": 5, "survived": 5, "failed": 0}});
+    let earlier = json!([{"phase": "steady", "role": "server", "point": POINT, "actions": kills}]);
+    for (name, part, has_finding) in [("a", "1/2", false), ("b", "2/2", true), ("c", "2/2", true)] {
+        let header = json!({"part": part, "earlier": earlier});
+        record(&place.dir.path().join(name).join("x"), has_finding, header);
+    }
+    record(&place.dir.path().join("d"), false, json!({"nodes": 3}));
+    assert_has(&run(&place, &["merge", "b", "c"], 254), &["the same part"]);
+    assert_has(&run(&place, &["merge", "a", "d"], 254), &["differ"]);
+    assert_has(&run(&place, &["evidence", "d"], 254), &["no finding"]);
+
+    run(&place, &["merge", "a", "b"], 1);
+    let merged = newest(&place.dir.path().join("runs/explore/toy"));
+    let summary = read_json(&merged.join("results.json"));
+    assert_eq!(summary["injections"], 2);
+    assert_eq!(kills_at_point(&summary), 7);
+    // Both parts have a round of the same name.
+    let file = |field: &str| merged.join(summary["findings"][0][field].as_str().unwrap());
+    assert_has(&read(&file("run").join("results.json")), &["invalid"]);
+    assert_eq!(read(&file("spec")), "name: finding");
+}
+
+/// Writes `suite.yaml` with one exploration of the toy store. Returns `None` where that cannot run.
+fn with_suite(mistake: &str) -> Option<Workplace> {
+    if !has(&["python3"]) || !can_have("power-loss") {
+        return None;
+    }
+    let place = Workplace::new();
+    let test = json!({
+        "name": "toy", "explore": "8s", "system": store("checkpointer.yaml"), "settings": {"mistake": mistake},
+    });
+    let suite =
+        json!({"name": "s", "seeds": [1], "expect": {"rto.steady_p95": "< 1ms"}, "tests": [test]});
+    place.write("suite.yaml", &suite.to_string());
+    Some(place)
+}
+
+#[test]
+fn a_night_continues_the_coverage_of_the_night_before() {
+    let Some(place) = with_suite("none") else {
+        return;
+    };
+    let (_turn, nights) = (turn(), place.dir.path().join("runs/suites/s"));
+    let before = nights.join("20250101T000000Z");
+    write(&before.join("suite.json"), "{}");
+    let header = json!({"settings": {"mistake": "none"}});
+    record(&before.join("toy/1"), false, header);
+
+    let output = run(&place, &["suite", "suite.yaml"], 0);
+    assert_has(&output, &["Exploration toy: no violation in"]);
+    let night = newest(&nights);
+    let summary = read_json(&newest(&night.join("toy")).join("results.json"));
+    assert_eq!(kills_at_point(&summary), 1);
+    assert_has(&read(&night.join("report.html")), &["href=\"toy/"]);
+}
+
+#[test]
+fn a_finding_is_packed_as_evidence_and_fails_its_night() {
+    let Some(place) = with_suite("ack-before-sync") else {
+        return;
+    };
+    let (_turn, root) = (turn(), place.dir.path());
+    let system = store("checkpointer.yaml");
+    let flags = "--set mistake=ack-before-sync --seed 1 --for 40s --fail-fast --no-reduce";
+    let mut args = vec!["explore", "--system", &system];
+    args.extend(flags.split(' '));
+    run(&place, &args, 1);
+    let directory = newest(&root.join("runs/explore/explore"));
+
+    let output = run(&place, &["evidence", directory.to_str().unwrap()], 0);
+    assert_has(&output, &["cannot stop a server at a file operation"]);
+    let archive = fs::File::open(root.join("evidence-explore-1.tar.gz")).unwrap();
+    let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(archive));
+    archive.unpack(root).unwrap();
+    let finding = root.join("evidence-explore-1/finding-1");
+    assert!(finding.join("run/finding.yaml").exists() && !finding.join("replay.py").exists());
+    assert_has(
+        &read(&finding.join("README.md")),
+        &[
+            "point: ",
+            "Last operations",
+            "test run/finding.yaml --system run/system/",
+        ],
+    );
+
+    // Make it the exploration of a night that was killed just before its end.
+    let night = root.join("runs/suites/s/20250101T000000Z");
+    let (_, plan, _) = place.run(&["suite", "suite.yaml", "--plan", "--json"]);
+    write(&night.join("suite.json"), plan);
+    let mut header = read_json(&directory.join("explore.json"));
+    header["finished"] = false.into();
+    write(&directory.join("explore.json"), header);
+    fs::create_dir(night.join("toy")).unwrap();
+    fs::rename(&directory, night.join("toy/1")).unwrap();
+
+    run(&place, &["suite", "suite.yaml", "--resume"], 1);
+    assert_has(
+        &read(&night.join("junit.xml")),
+        &[
+            "failures=\"1\" errors=\"0\"",
+            "/toy/1/runs/round/",
+            "finding.yaml",
+        ],
+    );
+    assert_eq!(read(&night.join("suite.jsonl")).lines().count(), 1);
+    let (_, plan, _) = place.run(&["suite", "suite.yaml", "--plan", "--json"]);
+    assert!(!plan.contains("\"corpus\""), "{plan}");
+}

@@ -1,0 +1,135 @@
+use super::*;
+use crate::records::explore::Injection;
+
+pub(crate) fn header() -> Exploration {
+    Exploration {
+        system: "toy".into(),
+        nodes: 3,
+        time_s: 60.0,
+        finished: true,
+        phases: vec!["steady".into(), "recovery".into()],
+        resume: "shakedown explore elsewhere --binary /bin/store".into(),
+        ..Exploration::default()
+    }
+}
+
+fn site(point: &str) -> Site {
+    Site::new("steady", "leader", point)
+}
+
+pub(crate) fn sites(points: &[&str]) -> Entry {
+    let known = |point: &&str| (site(point), vec!["kill".into(), "power-loss".into()]);
+    let sites = points.iter().map(known).collect();
+    Entry::Sites { sites }
+}
+
+/// Returns a round with a kill at each of these points.
+pub(crate) fn round(kills: &[(&str, Outcome)]) -> Entry {
+    let injection = |(point, outcome): &(&str, Outcome)| Injection {
+        site: site(point),
+        action: "kill".into(),
+        outcome: *outcome,
+    };
+    Entry::Round(Round {
+        run: "runs/round/1".into(),
+        seconds: 20.0,
+        valid: Some(Validity::Valid),
+        injections: kills.iter().map(injection).collect(),
+        ..Round::default()
+    })
+}
+
+pub(crate) fn finding(round: &str, point: &str) -> Finding {
+    Finding {
+        round: round.into(),
+        run: round.into(),
+        spec: format!("{round}/finding.yaml"),
+        symptom: "wrong-data".into(),
+        reason: "3 appends are lost".into(),
+        site: Some(site(point)),
+        action: Some("kill".into()),
+        conditions: "kill".into(),
+        ..Finding::default()
+    }
+}
+
+fn kills(summary: &Summary) -> Vec<(&str, u32)> {
+    let sites = summary.sites.iter();
+    Vec::from_iter(sites.map(|known| (&*known.site.point, known.actions["kill"].tried)))
+}
+
+#[test]
+fn a_new_site_is_placed_behind_its_predecessor() {
+    let entries = [sites(&["a", "c"]), sites(&["a", "b", "c"])];
+    let summary = Summary::new(&header(), &entries);
+    assert_eq!(kills(&summary), [("a", 0), ("b", 0), ("c", 0)]);
+    assert_eq!(summary.phases_not_seen, ["recovery"]);
+}
+
+#[test]
+fn the_verdict_is_unknown_without_injections_or_with_many_undecided() {
+    let verdict = |survived, undecided| {
+        let mut kills = vec![("a", Outcome::Survived); survived];
+        kills.extend(vec![("a", Outcome::Undecided); undecided]);
+        Summary::new(&header(), &[round(&kills)]).valid
+    };
+    assert_eq!(verdict(0, 0), Validity::Unknown);
+    assert_eq!(verdict(8, 2), Validity::Unknown);
+    assert_eq!(verdict(9, 1), Validity::Valid);
+}
+
+#[test]
+fn a_store_that_bypasses_the_faulty_disks_is_unknown() {
+    let bypassed = Entry::Round(Round {
+        bypassed: true,
+        reason: "it writes elsewhere".into(),
+        ..Round::default()
+    });
+    let summary = Summary::new(&header(), &[round(&[("a", Outcome::Survived)]), bypassed]);
+    assert_eq!(summary.valid, Validity::Unknown);
+    assert_eq!(summary.reason, "it writes elsewhere");
+}
+
+#[test]
+fn findings_at_one_point_are_merged_into_the_reproduced_one() {
+    let reproduced = Finding {
+        is_reproduced: true,
+        ..finding("r2", "a")
+    };
+    let findings = [
+        finding("r1", "a"),
+        finding("r2", "a"),
+        reproduced,
+        finding("r3", "b"),
+    ];
+    let entries = findings.map(|finding| Entry::Finding(finding.into()));
+    let summary = Summary::new(&header(), &entries);
+    assert_eq!(summary.valid, Validity::Invalid);
+    assert_eq!(summary.reason, "3 appends are lost (and 1 other finding)");
+    assert_eq!(summary.findings[0].finding.round, "r2");
+    assert_eq!(summary.findings[0].also_in, ["r1"]);
+}
+
+#[test]
+fn continued_coverage_adds_up_and_what_failed_counts_as_untried() {
+    let first = [
+        sites(&["a", "b"]),
+        round(&[("a", Outcome::Survived), ("b", Outcome::Failed)]),
+    ];
+    let header = Exploration {
+        earlier: Summary::new(&header(), &first).coverage_to_continue(),
+        ..header()
+    };
+    let second = Summary::new(&header, &[round(&[("a", Outcome::Survived)])]);
+    assert_eq!(kills(&second), [("a", 2), ("b", 0)]);
+    assert_eq!((second.injections, second.valid), (1, Validity::Valid));
+}
+
+#[test]
+fn lines_of_a_later_release_are_ignored() {
+    let entry: Entry = serde_json::from_str(r#"{"entry": "new", "x": 1}"#).unwrap();
+    assert_eq!(
+        Summary::new(&header(), &[entry]),
+        Summary::new(&header(), &[])
+    );
+}

@@ -1,0 +1,190 @@
+//! A finding as a bug report. It calls a point or a condition the cause only if the runs of the reduction have shown that.
+
+use crate::amounts::several;
+use crate::analysis::explore::MergedFinding;
+use crate::records::explore::{Attempt, Finding};
+use crate::report::document::{Block, Facts, Section, Text, code, heading, link, strong};
+
+/// Maximum number of lines of one list in a terminal. The page has all.
+const MAX_TERMINAL_LINES: usize = 8;
+const STEPS: &str = "steps";
+const LAST_OPERATIONS: &str = "last operations";
+const ATTEMPTS: &str = "attempts";
+
+/// Returns the bug report of a finding, without links and commands.
+pub fn finding_section(merged: &MergedFinding) -> Section {
+    let title = format!("Finding: {}", merged.finding.symptom);
+    describe(Section::new("finding", title), merged)
+}
+
+pub(super) fn section(
+    number: usize,
+    merged: &MergedFinding,
+    commands: [(&'static str, String); 2],
+) -> Section {
+    let finding = &merged.finding;
+    let id = if number == 1 { "findings" } else { "" };
+    let section = Section::new(id, format!("Finding {number}: {}", finding.symptom));
+    let report = |text, run| link(text, format!("{run}/report.html"));
+    let mut reports = report("Report of the run that failed", &finding.run);
+    if finding.round != finding.run {
+        reports = reports + ", " + report("report of the round that found it", &finding.round);
+    }
+    let commands = commands.map(|(what, command)| Block::Command(what, command));
+    describe(section, merged)
+        .more(reports)
+        .more_all(commands.clone())
+        .in_terminal(commands)
+}
+
+/// Returns the symptom with its point, which is the same whenever the finding is made.
+pub(super) fn title(finding: &Finding) -> String {
+    match &finding.site {
+        Some(site) if finding.needs_point != Some(false) => {
+            format!("{} {}", finding.symptom, site.point)
+        }
+        _ => finding.symptom.clone(),
+    }
+}
+
+/// Returns the bug report as plain lines.
+pub(super) fn lines(merged: &MergedFinding) -> Vec<String> {
+    let facts = facts(merged).into_iter();
+    let mut lines = vec![merged.finding.reason.clone()];
+    lines.extend(facts.map(|(name, value)| format!("{name}: {value}")));
+    for (name, items) in lists(&merged.finding) {
+        lines.push(format!("{name}:"));
+        lines.extend(items.iter().map(|item| format!("  {item}")));
+    }
+    lines
+}
+
+fn describe(section: Section, merged: &MergedFinding) -> Section {
+    let facts = facts(merged).into_iter();
+    let facts = facts.fold(Facts::default(), |all, (name, value)| all.with(name, value));
+    let mut section = section
+        .say(strong(&merged.finding.reason))
+        .more(facts.clone());
+    let mut compact = facts;
+    for (name, mut items) in lists(&merged.finding) {
+        section = section.more(heading(text::shown::capital(name)));
+        section = match name {
+            STEPS => section.more_all(items.iter().map(|step| with_code(step))),
+            ATTEMPTS => section.more(Block::List(
+                items.iter().map(|line| with_code(line)).collect(),
+            )),
+            _ => section.more(Block::List(items.iter().map(code).collect())),
+        };
+        let excess = items.len().saturating_sub(MAX_TERMINAL_LINES);
+        if name == LAST_OPERATIONS {
+            items.drain(..excess);
+        } else if excess > 0 {
+            items.truncate(MAX_TERMINAL_LINES);
+            items.push(format!("and {excess} more"));
+        }
+        for (position, item) in items.into_iter().enumerate() {
+            compact = compact.with(if position == 0 { name } else { "" }, item);
+        }
+    }
+    section.in_terminal([compact.into()])
+}
+
+/// Shows what stands between backticks as code.
+fn with_code(line: &str) -> Text {
+    let parts = line.split('`').zip([false, true].into_iter().cycle());
+    parts.fold(Text::default(), |text, (part, is_code)| {
+        text + if is_code { code(part) } else { part.into() }
+    })
+}
+
+fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
+    let finding = &merged.finding;
+    let (point, conditions) = if finding.is_reproduced {
+        ("point", "mildest conditions")
+    } else {
+        ("suspected point", "conditions")
+    };
+    let reproduced = match (finding.is_reproduced, finding.attempts.is_empty()) {
+        (true, _) => "yes, on a fresh cluster",
+        (false, true) => "not tried",
+        (false, false) => "no; the spec repeats the whole round",
+    };
+    let needs_point = finding.site.as_ref().and(finding.needs_point);
+    let needs_point = needs_point.map(|is_needed| {
+        if is_needed {
+            "yes, the same faults did not cause it at other moments"
+        } else {
+            "no, the same faults also fail at other moments"
+        }
+    });
+    let found = format!(
+        "in {}, first after {:.0} s",
+        several(merged.also_in.len() + 1, "round"),
+        finding.found_after_s
+    );
+    let facts = [
+        (point, finding.site.as_ref().map(ToString::to_string)),
+        ("action", finding.action.clone()),
+        (conditions, Some(explain_conditions(&finding.conditions))),
+        ("missing sync", finding.missing_sync.clone()),
+        ("reproduced", Some(reproduced.to_owned())),
+        ("needs the point", needs_point.map(str::to_owned)),
+        ("found", Some(found)),
+    ];
+    let known = |(name, value): (_, Option<String>)| Some((name, value?));
+    facts.into_iter().filter_map(known).collect()
+}
+
+fn explain_conditions(name: &str) -> String {
+    let meaning = match name {
+        "no-fault" => "the load alone",
+        "kill" => "a process crash; the disk loses nothing",
+        "lost-data" => "a power loss that drops unsynced data",
+        "torn-write" => "a power loss that keeps a part of the unsynced data",
+        "ordered" => "a power loss that also undoes name operations, as ext4 and xfs can",
+        "posix" => "a power loss that also undoes name operations that no directory sync protects",
+        "io-error" => "a file operation returns an error",
+        _ => return name.to_owned(),
+    };
+    format!("{name} ({meaning})")
+}
+
+fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
+    let steps = (1..).zip(&finding.steps);
+    let steps = steps.map(|(number, step)| format!("{number}. {step}"));
+    let mut operations = finding.last_operations.clone();
+    if let Some(operation) = &finding.operation {
+        let is_before = |point: &str| point.starts_with("before ");
+        let is_done = !finding.site.iter().any(|site| is_before(&site.point));
+        if is_done && operations.last() == Some(operation) {
+            operations.pop();
+        }
+        let side = if is_done { "after" } else { "before" };
+        operations.push(format!("{operation}  <- injected {side} this"));
+    }
+    let lists = [
+        (STEPS, steps.collect()),
+        (LAST_OPERATIONS, operations),
+        ("lost operations", finding.lost_operations.clone()),
+        ("unsynced files", finding.unsynced_files.clone()),
+        (ATTEMPTS, finding.attempts.iter().map(attempt).collect()),
+    ];
+    Vec::from_iter(lists.into_iter().filter(|(_, items)| !items.is_empty()))
+}
+
+/// An attempt that showed another symptom has not failed in this sense, so none is said to have passed.
+fn attempt(attempt: &Attempt) -> String {
+    let outcome = if attempt.failed {
+        "failed"
+    } else {
+        "did not fail this way"
+    };
+    match attempt.repetitions as usize {
+        0 => format!("{}: {outcome}", attempt.change),
+        count => format!(
+            "{}: {outcome} in {}",
+            attempt.change,
+            several(count, "repetition")
+        ),
+    }
+}

@@ -1,0 +1,81 @@
+//! `junit.xml` of an exploration: a failed case for each finding, or else a case for each phase.
+//!
+//! A phase in which nothing was injected is skipped. An unknown verdict and an unfinished exploration are errors.
+
+use super::{Commands, Phase, finding};
+use crate::amounts::several;
+use crate::analysis::explore::Summary;
+use crate::report::junit::{Case, Document, Problem, Severity};
+use checker::Validity;
+use std::path::Path;
+
+/// Returns the JUnit file of the exploration in `directory`.
+pub fn junit(summary: &Summary, directory: &Path) -> String {
+    let exploration = &summary.exploration;
+    let commands = Commands::new(summary, directory);
+    let class = format!("explore.{}", exploration.name);
+    let case = |name: &str, severity, reason: &str| Case::of(&class, name, severity, reason);
+    let mut cases = Vec::new();
+    for merged in &summary.findings {
+        let mut lines = finding::lines(merged);
+        let commands = commands.for_finding(&merged.finding);
+        lines.extend(commands.map(|(what, command)| format!("{what}: {command}")));
+        let problem = Some(Problem {
+            severity: Severity::Failure,
+            kind: "violation",
+            message: merged.finding.reason.clone(),
+            text: lines.join("\n"),
+        });
+        let title = finding::title(&merged.finding);
+        cases.push(Case {
+            problem,
+            ..case(&title, None, "")
+        });
+    }
+    if cases.is_empty() {
+        for phase in Phase::all(summary) {
+            let survived = phase.sum(|tally| tally.survived);
+            let skipped = (survived == 0).then_some(Severity::Skipped);
+            let output = format!(
+                "{} survived; {} of {} killed",
+                several(survived as usize, "injection"),
+                phase.killed(),
+                several(phase.sites.len(), "crash point")
+            );
+            cases.push(Case {
+                output,
+                ..case(
+                    phase.name,
+                    skipped,
+                    "no injection was decided in this phase",
+                )
+            });
+        }
+        let never = summary.phases_not_seen.iter();
+        cases.extend(never.map(|name| case(name, Some(Severity::Skipped), "it never happened")));
+    }
+    if summary.valid == Validity::Unknown {
+        cases.push(case("verdict", Some(Severity::Error), &summary.reason));
+    }
+    if !exploration.finished {
+        let advice = format!("resume it with: {}", commands.line("explore", ""));
+        cases.push(case(
+            "the exploration finished",
+            Some(Severity::Error),
+            &advice,
+        ));
+    }
+    Document {
+        name: exploration.name.clone(),
+        started: Some(exploration.started.clone()),
+        seconds: summary.seconds,
+        properties: vec![
+            ("seed", exploration.seed.to_string()),
+            ("system", exploration.system.clone()),
+            ("filesystem", exploration.filesystem.clone()),
+            ("valid", summary.valid.to_string()),
+        ],
+        cases,
+    }
+    .render()
+}

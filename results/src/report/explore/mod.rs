@@ -1,0 +1,296 @@
+//! The report of an exploration: its findings first, then what it has covered and what it has not.
+//!
+//! `finding` writes the bug reports, `sequence` draws the store's file operations, and `junit` is for build servers.
+
+mod finding;
+mod junit;
+mod sequence;
+
+pub use finding::finding_section;
+pub use junit::junit;
+
+use crate::amounts::{assigned, count, duration, several};
+use crate::analysis::explore::Summary;
+use crate::records::explore::{Finding, Round, SiteCoverage, Tally};
+use crate::report::document::{
+    Block, Document, Facts, Rows, Section, Text, Tone, bad, footer, good, report_of,
+};
+use checker::Validity;
+use itertools::Itertools;
+use std::path::Path;
+use text::shell;
+
+const CATCH_UP: &str = "catch-up";
+const KILL: &str = "kill";
+/// Maximum number of undecided rounds that are listed with their reasons. The table of rounds has all.
+const MAX_UNDECIDED_LISTED: usize = 5;
+
+/// Returns the report of the exploration in `directory`, which its commands name.
+pub fn document(summary: &Summary, directory: &Path) -> Document {
+    let exploration = &summary.exploration;
+    let commands = Commands::new(summary, directory);
+    let findings = (1..).zip(&summary.findings).map(|(number, merged)| {
+        finding::section(number, merged, commands.for_finding(&merged.finding))
+    });
+    let others = [
+        coverage(summary),
+        Section::new("untested", "Not tested").say(Block::List(untested(summary))),
+        undecided(summary),
+        Section::new("sequence", "Observed sequence").more_all(sequence::draw(summary)),
+        rounds(summary),
+    ];
+    let unfinished = (!exploration.finished)
+        .then_some("The exploration has not finished: it is running, or it was interrupted.");
+    Document {
+        title: format!("exploration of {}", exploration.system),
+        verdict: Some(verdict(summary)),
+        heading: format!("Exploration of {}", exploration.system).into(),
+        said: Vec::from_iter(
+            [&*summary.reason]
+                .into_iter()
+                .chain(unfinished)
+                .map(Text::from),
+        ),
+        facts: facts(summary),
+        commands: Vec::from_iter(commands.to_continue(summary)),
+        sections: findings.chain(others).collect(),
+        footer: footer(
+            &exploration.version,
+            &["results.json", "rounds.jsonl", "junit.xml"],
+        ),
+        ..Document::default()
+    }
+}
+
+/// Returns a command that repeats the first finding of the exploration in `directory`, if it has one.
+pub fn repeat_command(summary: &Summary, directory: &Path) -> Option<String> {
+    let first = &summary.findings.first()?.finding;
+    Some(Commands::new(summary, directory).line("test", &first.spec))
+}
+
+/// An exploration that has not finished is not shown as passed.
+pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
+    match summary.valid {
+        Validity::Valid if !summary.exploration.finished => (Tone::Doubt, "valid so far".into()),
+        valid => (valid.into(), valid.to_string()),
+    }
+}
+
+/// Builds command lines for the directory as it is named now, which need not be where the exploration ran.
+struct Commands<'a> {
+    directory: &'a Path,
+    /// The flags of the command that resumes it, such as `--binary`.
+    flags: Vec<String>,
+}
+
+impl<'a> Commands<'a> {
+    fn new(summary: &Summary, directory: &'a Path) -> Self {
+        let words = shell::split(&summary.exploration.resume).unwrap_or_default();
+        let flags = words.into_iter().skip(3).collect();
+        Self { directory, flags }
+    }
+
+    fn line(&self, command: &str, file: &str) -> String {
+        let path = self.directory.join(file);
+        let path = path.components().as_path().to_string_lossy();
+        let flags = self.flags.iter().filter(|_| command != "evidence");
+        let words = ["shakedown", command, &path].into_iter();
+        shell::command(words.chain(flags.map(String::as_str)))
+    }
+
+    fn for_finding(&self, finding: &Finding) -> [(&'static str, String); 2] {
+        [
+            ("repeat with", self.line("test", &finding.spec)),
+            ("pack with", self.line("evidence", &finding.run)),
+        ]
+    }
+
+    /// Returns the command that resumes the exploration, or that doubles its time if something is left to try.
+    fn to_continue(&self, summary: &Summary) -> Option<(&'static str, String)> {
+        let (exploration, resume) = (&summary.exploration, self.line("explore", ""));
+        let stopped_early = exploration.fail_fast
+            && !summary.findings.is_empty()
+            && summary.seconds < exploration.time_s;
+        if !exploration.finished || stopped_early {
+            return Some(("resume with", resume));
+        }
+        let mut tallies = summary.sites.iter().flat_map(|site| site.actions.values());
+        let can_go_on = summary.injections > 0 && tallies.any(|tally| tally.tried == 0);
+        let minutes = (2.0 * exploration.time_s.max(summary.seconds) / 60.0).round();
+        let command = format!("{resume} --for {}m", minutes.max(1.0));
+        can_go_on.then_some(("search longer with", command))
+    }
+}
+
+fn facts(summary: &Summary) -> Facts {
+    let exploration = &summary.exploration;
+    let mut injections = count(summary.injections as u64);
+    if summary.injections > 0 && summary.seconds > 0.0 {
+        let rate = summary.injections as f64 * 60.0 / summary.seconds;
+        injections += &format!(" ({rate:.0} a minute)");
+    }
+    let points = format!(
+        "{} killed, {} tried, {} known",
+        summary.sites_tried(|action| action == KILL),
+        summary.sites_tried(|_| true),
+        summary.injectable().count()
+    );
+    let other_faults = summary.other_faults.iter();
+    let mut other_faults = other_faults.map(|(kind, count)| format!("{count} {kind}"));
+    let unless_empty = |text: String| Some(text).filter(|text| !text.is_empty());
+    Facts::default()
+        .with("system", &exploration.system)
+        .with_any(
+            "settings",
+            unless_empty(assigned(&exploration.settings, " ")),
+        )
+        .with("nodes", exploration.nodes)
+        .with("file system", &exploration.filesystem)
+        .with("seed", exploration.seed)
+        .with_any("part", exploration.part.as_ref())
+        .with(
+            "time",
+            format!(
+                "{:.0} s, {}",
+                summary.seconds,
+                several(summary.rounds.len(), "round")
+            ),
+        )
+        .with("injections", injections)
+        .with("crash points", points)
+        .with_any("other faults", unless_empty(other_faults.join(", ")))
+        .with_any("snapshots installed", summary.snapshots_installed)
+}
+
+/// The sites of one phase at which something can be injected.
+struct Phase<'a> {
+    name: &'a str,
+    sites: Vec<&'a SiteCoverage>,
+}
+
+impl<'a> Phase<'a> {
+    /// Returns the phases that have such sites.
+    fn all(summary: &'a Summary) -> Vec<Self> {
+        let phases = phase_names(summary).map(|name| {
+            let sites = summary.injectable().filter(|site| site.site.phase == name);
+            let sites = sites.collect();
+            Self { name, sites }
+        });
+        phases.filter(|phase| !phase.sites.is_empty()).collect()
+    }
+
+    fn tallies(&self) -> impl Iterator<Item = &Tally> {
+        self.sites.iter().flat_map(|site| site.actions.values())
+    }
+
+    fn sum(&self, field: impl Fn(&Tally) -> u32) -> u32 {
+        self.tallies().map(field).sum()
+    }
+
+    fn killed(&self) -> usize {
+        let kills = self.sites.iter().filter_map(|site| site.actions.get(KILL));
+        kills.filter(|tally| tally.tried > 0).count()
+    }
+}
+
+/// Returns the phases in the order of the header, followed by any others that were seen.
+fn phase_names(summary: &Summary) -> impl Iterator<Item = &str> {
+    let seen = summary.sites.iter().map(|known| &known.site.phase);
+    let names = summary.exploration.phases.iter().chain(seen);
+    names.map(String::as_str).unique()
+}
+
+fn coverage(summary: &Summary) -> Section {
+    let phases = Phase::all(summary);
+    let tried: u32 = phases.iter().map(|phase| phase.sum(|t| t.tried)).sum();
+    let earlier = (tried as usize).saturating_sub(summary.injections);
+    let earlier = (earlier > 0).then(|| {
+        let injections = several(earlier, "injection");
+        Text::from(format!(
+            "This includes {injections} of earlier explorations."
+        ))
+    });
+    let rows = Rows::of(phases)
+        .text("phase", |phase| phase.name)
+        .number("points", |phase| phase.sites.len())
+        .number("killed", Phase::killed)
+        .meaning("Points at which a server was killed at least once")
+        .number("actions tried", |phase| {
+            let tried = phase.sum(|tally| u32::from(tally.tried > 0));
+            format!("{tried} of {}", phase.tallies().count())
+        })
+        .meaning("Combinations of a point and an action that applies there")
+        .number("survived", |phase| phase.sum(|tally| tally.survived))
+        .number("failed", |phase| match phase.sum(|tally| tally.failed) {
+            0 => Text::from("0"),
+            failed => bad(failed),
+        })
+        .number("undecided", |phase| phase.sum(Tally::undecided))
+        .stacked();
+    Section::new("coverage", "Coverage")
+        .say(rows)
+        .say_all(earlier)
+}
+
+/// Returns a sentence for each part of the store's life that the verdict does not cover.
+fn untested(summary: &Summary) -> Vec<Text> {
+    let never = summary.phases_not_seen.iter();
+    let mut lines = Vec::from_iter(never.map(|phase| {
+        format!("The phase {phase} never happened: no file operation was seen in it.")
+    }));
+    let is_catch_up = |known: &SiteCoverage| known.site.phase == CATCH_UP;
+    let has_caught_up = summary.sites.iter().any(is_catch_up);
+    let transfers = match summary.snapshots_installed {
+        _ if summary.exploration.nodes < 3 => {
+            Some("Catch-ups and snapshot transfers need at least 3 nodes.")
+        }
+        Some(0) if has_caught_up => Some(
+            "No follower installed a snapshot in its catch-up, so no complete snapshot transfer was tested.",
+        ),
+        None if has_caught_up => Some(
+            "No count of installed snapshots is available, so the catch-ups may have used only the log.",
+        ),
+        _ => None,
+    };
+    lines.extend(transfers.map(str::to_owned));
+    lines.into_iter().map(Text::from).collect()
+}
+
+fn is_undecided(round: &Round) -> bool {
+    !matches!(round.valid, Some(Validity::Valid | Validity::Invalid))
+}
+
+fn undecided(summary: &Summary) -> Section {
+    let rounds = (1..).zip(&summary.rounds);
+    let rounds = rounds.filter(|(_, round)| is_undecided(round));
+    let mut lines = Vec::from_iter(
+        rounds.map(|(number, round)| Text::from(format!("round {number}: {}", round.reason))),
+    );
+    if lines.len() > MAX_UNDECIDED_LISTED {
+        let others = lines.drain(MAX_UNDECIDED_LISTED..).count();
+        lines.push(format!("and {others} more").into());
+    }
+    Section::new("undecided", "Undecided rounds").say(Block::List(lines))
+}
+
+fn rounds(summary: &Summary) -> Section {
+    let rows = Rows::of((1u32..).zip(&summary.rounds))
+        .number("round", |(number, _)| *number)
+        .text("verdict", |(_, round)| match round.valid {
+            Some(Validity::Valid) => good("valid"),
+            Some(Validity::Invalid) => bad("invalid"),
+            Some(Validity::Unknown) => "unknown".into(),
+            None => "could not be made".into(),
+        })
+        .text("report", |(_, round)| report_of(&round.run))
+        .number("took", |(_, round)| duration(round.seconds * 1e3))
+        .text("drawn settings", |(_, round)| {
+            assigned(&round.settings, " ")
+        })
+        .text("reason", |(_, round)| &round.reason)
+        .stacked();
+    Section::new("rounds", "Rounds").more(rows)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,152 @@
+use super::*;
+use crate::analysis::explore::tests::{finding, header, round, sites};
+use crate::records::explore::{Attempt, Entry, Exploration, Outcome};
+use crate::report::junit::tests::assert_strict_servers_take;
+
+const RENAME: &str = "before rename a.tmp -> a";
+
+fn directory() -> &'static Path {
+    Path::new("my runs/x")
+}
+
+fn clean(header: &Exploration) -> Summary {
+    let entries = [
+        sites(&[RENAME, "after rename a.tmp -> a"]),
+        round(&[(RENAME, Outcome::Survived)]),
+    ];
+    Summary::new(header, &entries)
+}
+
+fn with_finding(finding: Finding) -> Summary {
+    let entries = [
+        sites(&[RENAME]),
+        round(&[(RENAME, Outcome::Failed)]),
+        Entry::Finding(Box::new(finding)),
+    ];
+    Summary::new(&header(), &entries)
+}
+
+/// Returns the terminal's text with single spaces.
+fn terminal(summary: &Summary) -> String {
+    let text = document(summary, directory()).terminal(false);
+    text.split_whitespace().join(" ")
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in:\n{text}");
+    }
+}
+
+#[test]
+fn a_clean_exploration_shows_its_coverage_and_what_never_happened() {
+    assert_has(
+        &terminal(&clean(&header())),
+        &[
+            "VALID: no violation in 1 injection at 1 of 2 crash points",
+            "1 killed, 1 tried, 2 known",
+            "steady 2 1 1 of 4 1 0 0",
+            "The phase recovery never happened",
+            "search longer: shakedown explore 'my runs/x' --binary /bin/store --for 2m",
+        ],
+    );
+}
+
+#[test]
+fn an_unfinished_exploration_does_not_look_passed() {
+    let summary = clean(&Exploration {
+        finished: false,
+        ..header()
+    });
+    let resume = "resume: shakedown explore 'my runs/x' --binary /bin/store";
+    assert_has(&terminal(&summary), &["VALID SO FAR", resume]);
+    assert_has(&junit(&summary, directory()), &["errors=\"1\""]);
+}
+
+#[test]
+fn catch_ups_without_a_snapshot_are_pointed_out() {
+    let mut summary = clean(&header());
+    summary.sites[0].site.phase = CATCH_UP.into();
+    for (installed, is_said) in [(0, true), (1, false)] {
+        summary.snapshots_installed = Some(installed);
+        let text = terminal(&summary);
+        assert_eq!(text.contains("No follower installed a snapshot"), is_said);
+    }
+}
+
+#[test]
+fn only_a_reproduced_finding_has_a_point_and_mildest_conditions() {
+    let suspected = terminal(&with_finding(finding("r1", RENAME)));
+    assert_has(&suspected, &["suspected point", "reproduced not tried"]);
+    assert!(!suspected.contains("mildest"), "{suspected}");
+
+    let reproduced = terminal(&with_finding(Finding {
+        is_reproduced: true,
+        needs_point: Some(true),
+        last_operations: vec!["write a.tmp".into()],
+        operation: Some("rename a.tmp -> a".into()),
+        lost_operations: vec!["n1: create a.tmp".into()],
+        attempts: vec![Attempt {
+            change: "no lost names".into(),
+            repetitions: 3,
+            ..Attempt::default()
+        }],
+        ..finding("r1", RENAME)
+    }));
+    assert!(!reproduced.contains("suspected"), "{reproduced}");
+    assert_has(
+        &reproduced,
+        &[
+            "mildest conditions kill",
+            "needs the point yes",
+            "write a.tmp rename a.tmp -> a <- injected before this",
+            "lost operations n1: create a.tmp",
+            "no lost names: did not fail this way in 3 repetitions",
+            "repeat: shakedown test 'my runs/x/r1/finding.yaml' --binary /bin/store",
+            "pack: shakedown evidence 'my runs/x/r1' Coverage",
+        ],
+    );
+}
+
+#[test]
+fn the_page_draws_an_operation_once_with_both_points() {
+    let page = document(&clean(&header()), directory()).html();
+    let (_, table) = page.split_once("<table class=\"sequence\">").unwrap();
+    assert_eq!(table.matches("rename a.tmp -&gt; a").count(), 1);
+    assert_eq!(table.matches("✓1").count(), 1);
+    assert_eq!(table.matches("never reached").count(), 3);
+    assert_has(table, &["href=\"runs/round/1/report.html\""]);
+}
+
+#[test]
+fn file_names_stay_text() {
+    let point = "before sync <img src=x>";
+    let entries = [sites(&[point]), Entry::Finding(finding("r1", point).into())];
+    let summary = Summary::new(&header(), &entries);
+    let page = document(&summary, directory()).html();
+    for text in [page, junit(&summary, directory())] {
+        assert!(text.contains("&lt;img") && !text.contains("<img"), "{text}");
+    }
+}
+
+#[test]
+fn junit_has_a_case_for_each_finding_or_else_for_each_phase() {
+    let cases = |summary: &Summary, parts: &[&str]| {
+        let xml = junit(summary, directory());
+        assert_strict_servers_take(&xml);
+        assert_has(&xml, parts);
+    };
+    cases(
+        &clean(&header()),
+        &["tests=\"2\" failures=\"0\" errors=\"0\" skipped=\"1\""],
+    );
+    cases(
+        &with_finding(finding("r1", RENAME)),
+        &[
+            "tests=\"1\" failures=\"1\"",
+            "name=\"wrong-data before rename",
+        ],
+    );
+    cases(&Summary::new(&header(), &[]), &["errors=\"1\""]);
+}
