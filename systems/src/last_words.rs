@@ -60,6 +60,13 @@ pub fn cause(text: &str) -> String {
         }
         None => {
             let worst = unindented(0).max_by_key(|line| severity(line));
+            // A last line without a log level was printed on the way out, and says more than an earlier warning.
+            let parting = lines
+                .last()
+                .filter(|line| !is_frame(line) && level(&line.to_lowercase()).is_none());
+            let is_leveled_warning =
+                |line: &&&str| level(&line.to_lowercase()) == Some(Severity::Warning);
+            let worst = worst.filter(|line| parting.is_none() || !is_leveled_warning(line));
             worst.or(lines.last()).unwrap_or(&"").to_string()
         }
     };

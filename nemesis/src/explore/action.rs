@@ -8,9 +8,9 @@ use crate::power_loss::Survivors;
 use crate::{Kind, PlannedFault, Stream, Target};
 
 /// Most crashed servers are restarted at once, before their peers have noticed. Some stay down for an election.
-const DOWNTIMES_MS: [u64; 6] = [0, 0, 0, 0, 0, 600];
-/// Time for a server to react to an I/O error.
-const ERROR_MS: u64 = 250;
+const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
+/// Time for a server to react to an I/O error. It is mostly short, since the next snapshot may repair what the error has done.
+const ERRORS_MS: [u64; 3] = [50, 50, 300];
 const DELAYS_MS: [u64; 4] = [100, 300, 700, 1_500];
 const CUTS_MS: [u64; 3] = [300, 1_000, 2_500];
 const HOLD_MS: u64 = 1_500;
@@ -90,7 +90,7 @@ impl Action {
     /// Draws a fault that injects it. The caller adds the crash point.
     pub(crate) fn draw_fault(self, stream: &mut Stream) -> PlannedFault {
         let durations: &[u64] = match self {
-            Self::IoError | Self::NoSpace => &[ERROR_MS],
+            Self::IoError | Self::NoSpace => &ERRORS_MS,
             Self::Delay => &DELAYS_MS,
             Self::CutLink => &CUTS_MS,
             Self::HoldLink => &[HOLD_MS],

@@ -19,6 +19,8 @@ pub(crate) enum Scenario {
     CatchUp,
     /// A server reaches a site during a maintenance task.
     Maintenance,
+    /// A server reaches a site while another one is out of the cluster.
+    Membership,
     /// A fault that is not aimed at any site.
     OtherFault,
     /// The cluster is left alone for a while, so that slow timers fire. Only rare sites are armed.
@@ -29,9 +31,9 @@ impl Scenario {
     /// Returns its share of the time, relative to the others.
     fn weight(self) -> u32 {
         match self {
-            Self::Steady => 12,
+            Self::Steady => 16,
             Self::CatchUp => 12,
-            Self::Maintenance => 3,
+            Self::Maintenance | Self::Membership => 3,
             Self::OtherFault => 2,
             Self::Idle => 1,
         }
@@ -57,7 +59,7 @@ impl Scenarios {
     /// Returns the one of these that is furthest behind its share.
     pub fn next(&self, possible: &[Scenario]) -> Scenario {
         // The head start makes the scenarios with the largest shares come first.
-        let head_start = Duration::from_secs(1);
+        let head_start = Duration::from_secs(2);
         let used = |scenario: &Scenario| {
             let spent = self.spent.get(scenario).copied().unwrap_or_default();
             (spent + head_start) / scenario.weight()
@@ -86,7 +88,7 @@ mod tests {
     #[test]
     fn a_slow_scenario_gets_its_share_of_the_time_and_no_more() {
         let (mut scenarios, mut catch_ups) = (Scenarios::default(), 0);
-        for _ in 0..110 {
+        for _ in 0..143 {
             let next = scenarios.next(&[Scenario::Steady, Scenario::CatchUp]);
             catch_ups += u32::from(next == Scenario::CatchUp);
             let seconds = if next == Scenario::CatchUp { 10 } else { 1 };

@@ -12,7 +12,7 @@ use std::time::Duration;
 use testbed::disk::Point;
 
 /// Cost of one try. The preferences among equally tried sites add up to less.
-const TRY: u32 = 4;
+const TRY: u32 = 8;
 /// Cost of a site that another machine tries first.
 const FOREIGN: u32 = 4 * TRY;
 /// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
@@ -46,7 +46,7 @@ impl Known {
 
     /// Returns whether no chance to kill a server here should be missed.
     fn is_rare_and_unkilled(&self) -> bool {
-        self.tries(Action::Kill) == 0 && (self.misses > 0 || self.passes <= 1)
+        self.tries(Action::Kill) == 0 && self.misses > 0
     }
 }
 
@@ -268,6 +268,12 @@ impl Sites {
             "sync" => !is_before,
             _ => is_before != action.is_error(),
         };
+        // What removes or publishes data has the narrowest windows, which no other fault would hit.
+        // Errors are most often ignored where data are written.
+        let is_routine = match action {
+            Action::Kill => !["rename", "unlink", "rmdir", "truncate"].contains(&operation),
+            _ => action.is_error() && !["write", "sync"].contains(&operation),
+        };
         let is_tried_in_other_role = Role::ALL.into_iter().any(|role| {
             let other = Site {
                 role,
@@ -275,14 +281,23 @@ impl Sites {
             };
             tries(&other) > tries(site)
         });
+        let is_tried_with_other_error =
+            [Action::IoError, Action::NoSpace].into_iter().any(|other| {
+                action.is_error()
+                    && self
+                        .known
+                        .get(site)
+                        .is_some_and(|known| known.tries(other) > tries(site))
+            });
         // Both actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
         let is_unpromising = match action {
             Action::PowerLossAll => (is_before, operation) != (true, "sync"),
             _ => action.hits_transfer() && self.is_known_in(Phase::Steady, &site.point),
         };
         TRY * (tries(site) + u32::from(is_unpromising))
-            + u32::from(is_secondary)
-            + 2 * u32::from(is_tried_in_other_role)
+            + u32::from(is_routine)
+            + 2 * u32::from(is_secondary)
+            + 4 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
             + FOREIGN * u32::from(!(self.is_own)(site))
     }
 
@@ -309,9 +324,9 @@ impl Sites {
 /// Returns an action's share of the injections. Kills come first until every site has had one.
 fn weight(action: Action, has_unkilled: bool) -> u64 {
     match action {
-        Action::Kill if has_unkilled => 20,
-        Action::Kill | Action::PowerLoss => 6,
-        Action::PowerLossAll | Action::TornWrite | Action::IoError => 3,
+        Action::Kill if has_unkilled => 16,
+        Action::Kill | Action::PowerLoss => 5,
+        Action::PowerLossAll | Action::TornWrite | Action::IoError => 4,
         Action::KillSender | Action::CutLink | Action::NoSpace => 2,
         Action::HoldLink | Action::Delay => 1,
     }

@@ -1,13 +1,15 @@
 //! One round of an exploration: episode after episode, until the time is over or the run is to stop.
 //!
 //! Each episode injects its faults, waits until the servers have recovered and their data are checked, and then brings damage
-//! to light that may still be hidden. `chain` injects at crash points, `window` waits for them, and `absence` leaves a follower
-//! behind. Every fault is also written down as a schedule, which repeats it without the explorer.
+//! to light that may still be hidden. `chain` injects at crash points, `window` waits for them, `absence` leaves a follower
+//! behind and `membership` removes one. Every fault is also written down as a schedule, which repeats it without the explorer.
 
 mod absence;
 mod chain;
+mod membership;
 mod window;
 
+use super::injection::Injection;
 use super::{Go, Run};
 use crate::explore::scenario::Scenario;
 use crate::explore::{Action, Episode, Explorer, Phase, Role, fault};
@@ -19,8 +21,8 @@ use tokio::time::Instant;
 use window::Window;
 
 /// How long the steady phase is observed before the first injection of a search, and left alone by [`Scenario::Idle`].
-const FIRST_OBSERVATION: Duration = Duration::from_secs(2);
-const IDLE_TIME: Duration = Duration::from_secs(5);
+const FIRST_OBSERVATION: Duration = Duration::from_millis(1_500);
+const IDLE_TIME: Duration = Duration::from_secs(4);
 const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A round ends if an episode is neither verified nor found wrong within this time, on top of a server's start.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
@@ -93,6 +95,7 @@ impl<'r, 'a> Round<'r, 'a> {
                 Scenario::Idle => self.steady(&view, Some(IDLE_TIME)).await?,
                 Scenario::CatchUp => self.catch_up(view).await?,
                 Scenario::Maintenance => self.maintenance(view).await?,
+                Scenario::Membership => self.membership(view).await?,
                 Scenario::OtherFault => self.other_fault(other_faults.next(), view).await?,
             };
             let is_verified = self.expose(victim).await?;
@@ -119,6 +122,8 @@ impl<'r, 'a> Round<'r, 'a> {
             possible
                 .extend((!ctx.system.maintenance().is_empty()).then_some(Scenario::Maintenance));
             possible.extend((!self.run.plan.faults.is_empty()).then_some(Scenario::OtherFault));
+            possible
+                .extend((self.run.plan.count(Kind::Members) > 0).then_some(Scenario::Membership));
             possible.push(Scenario::Idle);
         }
         state.scenarios.next(&possible)
@@ -171,29 +176,41 @@ impl<'r, 'a> Round<'r, 'a> {
         Ok(None)
     }
 
-    /// Has the servers checked. Then crashes a victim that has swallowed an error, and makes it lead, so that clients see its
-    /// data. Returns whether all was verified.
+    /// Injects a fault that the caller will heal, and returns it with its node.
+    async fn start_on_follower(
+        &self,
+        fault: PlannedFault,
+        view: &View,
+    ) -> Result<Option<(NodeId, Injection)>> {
+        let Ok(aim) = crate::of(&fault).aim(&fault, view, &mut self.stream.lock()) else {
+            return Ok(None);
+        };
+        let node = aim.nodes[0].clone();
+        let started = self
+            .run
+            .start(&self.schedule(fault, false), aim, || ())
+            .await?;
+        Ok(started.map(|(injection, _)| (node, injection)))
+    }
+
+    /// Crashes a victim that has swallowed an error, has the servers checked, and makes the victim lead, so that clients see
+    /// its data. Returns whether all was verified.
     async fn expose(&self, victim: Option<Victim>) -> Result<bool> {
-        if !self.verify().await? {
-            return Ok(false);
-        }
         let Some(victim) = victim else {
-            return Ok(true);
+            return self.verify().await;
         };
         if victim.swallowed_error {
-            let kind = if self.stream.lock().below(3) == 0 {
-                Kind::Kill
-            } else {
-                Kind::PowerLoss
-            };
-            let Some(view) = self.await_leader().await? else {
-                return Ok(false);
-            };
-            self.follow_up(fault(kind, Target::Same, 0), &victim, view)
-                .await?;
-            if !self.verify().await? {
+            // The crash may undo damage in memory, and the next snapshot damage on the disk, so both orders are tried.
+            let checks_first = self.run.ctx.env.nodes().len() > 1 && self.stream.lock().coin();
+            if checks_first && !self.verify().await? {
                 return Ok(false);
             }
+            let view = View::take(self.run.ctx).await;
+            self.follow_up(fault(Kind::PowerLoss, Target::Same, 0), &victim, view)
+                .await?;
+        }
+        if !self.verify().await? {
+            return Ok(false);
         }
         if self.can_transfer
             && let Some(view) = self.await_leader().await?
@@ -242,7 +259,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let mut episode = self.episode.lock();
         let summary = self.run.summary.lock();
         let previous = episode.faults.last().or(summary.replay.last());
-        let previous_end = previous.map_or(0, |fault| fault.start_ms + fault.duration_ms);
+        let previous_end = previous.map_or(0, PlannedFault::end_ms);
         fault.number = self.run.supervisor.next_fault_number();
         fault.pause_ms = 0;
         fault.start_ms = if interrupts {

@@ -27,7 +27,7 @@ const OTHER_FAULTS: [Kind; 8] = [
 ];
 /// Seconds of writes between two snapshots, in tenths. Rounds take these in turn: short intervals reach the points of a
 /// snapshot sooner, and long ones keep damage from being repaired by the next.
-const INTERVAL_TENTHS: [u64; 4] = [4, 15, 2, 8];
+const INTERVAL_TENTHS: [u64; 4] = [3, 8, 2, 15];
 /// A store whose log must grow for longer than this before a follower is left behind gets background writes.
 const MAX_ABSENCE_SECONDS: u64 = 3;
 const MAX_BACKGROUND_RATE: u64 = 2_000;

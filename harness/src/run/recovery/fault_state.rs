@@ -29,6 +29,7 @@ struct InForce {
     /// Whether it deletes or rolls back the servers' data.
     resets_data: bool,
     from: u64,
+    is_effective: bool,
     heal_began: Option<u64>,
 }
 
@@ -36,7 +37,11 @@ impl FaultState {
     pub fn note(&mut self, record: &FaultRecord) {
         match record.step {
             Step::Intend => self.begin(record),
-            Step::Effective => {}
+            Step::Effective => {
+                if let Some(fault) = self.in_force.get_mut(&record.fault) {
+                    fault.is_effective = true;
+                }
+            }
             Step::Heal => {
                 if let Some(fault) = self.in_force.get_mut(&record.fault) {
                     fault.heal_began = Some(record.time);
@@ -63,6 +68,7 @@ impl FaultState {
             targets,
             resets_data: traits.removes_data || traits.takes_back,
             from: record.time,
+            is_effective: false,
             heal_began: None,
         };
         self.begun += 1;
@@ -100,6 +106,15 @@ impl FaultState {
     /// Returns the number of a fault that is in force.
     pub fn in_force(&self) -> Option<u32> {
         self.in_force.keys().next().copied()
+    }
+
+    /// Returns the node whose removal from the cluster is committed and has not begun to be undone, with the fault's number.
+    pub fn removed_member(&self) -> Option<(u32, &str)> {
+        let is_out = |fault: &InForce| {
+            fault.kind == Some(Kind::Members) && fault.is_effective && fault.heal_began.is_none()
+        };
+        let (number, fault) = self.in_force.iter().find(|(_, fault)| is_out(fault))?;
+        Some((*number, fault.targets.first()?))
     }
 
     /// Returns whether a fault may make the status of this node stale: its threads wait for the disk or the CPU.

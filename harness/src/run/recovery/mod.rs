@@ -11,13 +11,14 @@
 //! | [`observer`] | what is measured on the servers |
 //! | [`progress`] | from the measurements of one server to recovered, advancing or stuck; no I/O |
 //! | [`acknowledged`] | whether acknowledged writes have survived the last fault |
-//! | [`invariants`] | what a sequence of status reports must never show; no I/O |
+//! | [`invariants`], [`membership`] | what a sequence of status reports must never show; no I/O |
 //! | [`events`], [`verdict`] | the file, and the verdicts that follow from it |
 
 mod acknowledged;
 pub(super) mod events;
 mod fault_state;
 mod invariants;
+mod membership;
 mod monitor;
 mod observer;
 mod progress;

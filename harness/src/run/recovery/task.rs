@@ -3,6 +3,7 @@
 use super::events::{self, Event, EventKind};
 use super::fault_state::FaultState;
 use super::invariants::Invariants;
+use super::membership::Membership;
 use super::monitor::{Monitor, Settings, TICK};
 use super::observer::Observer;
 use crate::exit::{Failure, Result};
@@ -101,7 +102,9 @@ impl RecoveryMonitor {
         // A plan that paces itself measures recovery times, which the reads of a comparison would disturb.
         let spec = &prepared.spec;
         let compares = spec.compare_replicas && spec.nodes > 1 && !prepared.plan.paces_itself();
-        let comparison = compares.then(|| LiveComparison::new(ctx.clone(), written.clone()));
+        let comparison = compares.then(|| {
+            LiveComparison::new(ctx.clone(), written.clone(), prepared.explorer.is_some())
+        });
         let may_take_back = prepared
             .plan
             .faults
@@ -209,6 +212,7 @@ async fn check_status(
     recent: &Recent,
     reporter: &Reporter,
 ) -> Failure {
+    let mut membership = Membership::default();
     let finding = loop {
         sleep(TICK).await;
         let faults = control.faults.lock();
@@ -222,6 +226,8 @@ async fn check_status(
             }
             None
         });
+        let found =
+            found.or_else(|| membership.observe(faults.removed_member(), &recent.all_newest()));
         if let Some(finding) = found {
             break finding;
         }

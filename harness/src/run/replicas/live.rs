@@ -23,9 +23,13 @@ use std::time::Duration;
 use systems::Client;
 use tokio::time::{Instant, sleep};
 
-/// Maximum number of objects of one comparison, and the time after which no further one is read.
+/// Maximum number of objects of one comparison.
 const MAX_OBJECTS: usize = 128;
+/// The time after which no further object is read, and the same in an exploration, which compares every second.
 const FIRST_READING_TIMEOUT: Duration = Duration::from_millis(700);
+const BRIEF_READING_TIMEOUT: Duration = Duration::from_millis(200);
+/// Minimum number of objects that are read, however slow the store is, unless that takes the longer of these times.
+const MIN_OBJECTS: usize = 12;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const BARRIER_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -49,6 +53,7 @@ pub enum Comparison {
 pub struct LiveComparison {
     ctx: Context,
     written: Written,
+    is_brief: bool,
 }
 
 /// An object whose copies differed.
@@ -60,8 +65,12 @@ struct Suspect {
 }
 
 impl LiveComparison {
-    pub fn new(ctx: Context, written: Written) -> Self {
-        Self { ctx, written }
+    pub fn new(ctx: Context, written: Written, is_brief: bool) -> Self {
+        Self {
+            ctx,
+            written,
+            is_brief,
+        }
     }
 
     /// Compares once. Sets `is_confirming` while a conflict awaits its third reading.
@@ -90,7 +99,9 @@ impl LiveComparison {
                 });
             }
             keys += 1;
-            if began.elapsed() >= FIRST_READING_TIMEOUT {
+            let is_enough =
+                self.is_brief && keys >= MIN_OBJECTS && began.elapsed() >= BRIEF_READING_TIMEOUT;
+            if is_enough || began.elapsed() >= FIRST_READING_TIMEOUT {
                 break;
             }
         }

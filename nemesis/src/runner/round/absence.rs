@@ -22,14 +22,8 @@ const ENTRIES_IN_FLIGHT: u64 = 10;
 
 impl Round<'_, '_> {
     pub(super) async fn catch_up(&self, view: View) -> Result<Option<Victim>> {
-        let (run, fault) = (self.run, self.draw_absence());
-        let Ok(aim) = crate::of(&fault).aim(&fault, &view, &mut self.stream.lock()) else {
-            return Ok(None);
-        };
-        let node = aim.nodes[0].clone();
-        run.unwatched.lock().push(node.clone());
-        let Some((absence, _)) = run.start(&self.schedule(fault, false), aim, || ()).await? else {
-            run.unwatched.lock().clear();
+        let Some((node, absence)) = self.start_on_follower(self.draw_absence(), &view).await?
+        else {
             return Ok(None);
         };
         let began = Instant::now();
@@ -52,15 +46,14 @@ impl Round<'_, '_> {
         })))
     }
 
-    /// A kill is quickest. After a partition or a hold, old appends race with the snapshot.
+    /// A kill is quickest. After a partition or a hold, old appends race with the snapshot. A follower that can still send
+    /// repeats the requests that it has forwarded, so that the snapshot holds one copy and the log another.
     fn draw_absence(&self) -> PlannedFault {
-        let (kind, variant) = match self.stream.lock().below(6) {
-            0 if self.actions.contains(&Action::CutLink) => {
-                (Kind::Partition, Some(Shape::One.into()))
-            }
-            1 if self.actions.contains(&Action::HoldLink) => {
-                (Kind::Hold, Some(Packets::BothWays.into()))
-            }
+        let can = |action| self.actions.contains(&action);
+        let (kind, variant) = match self.stream.lock().below(8) {
+            0 if can(Action::CutLink) => (Kind::Partition, Some(Shape::One.into())),
+            1 if can(Action::HoldLink) => (Kind::Hold, Some(Packets::BothWays.into())),
+            2 | 3 if can(Action::HoldLink) => (Kind::Hold, Some(Packets::Incoming.into())),
             _ => (Kind::Kill, None),
         };
         PlannedFault {

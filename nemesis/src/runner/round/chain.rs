@@ -71,6 +71,7 @@ impl Round<'_, '_> {
         let mut next = window
             .continued()
             .unwrap_or_else(|| Window::recovery(reached.node));
+        next.is_degraded = window.is_degraded;
         // Leaving a follower behind takes long, so its catch-up is interrupted more often than a recovery.
         let odds = if next.phase == Phase::CatchUp { 4 } else { 2 };
         next.only_rare =
@@ -140,6 +141,7 @@ impl Round<'_, '_> {
         let on = match role.map(|(_, role)| role) {
             _ if follows_fault => Target::Same,
             Some(Role::Leader) => Target::Leader,
+            _ if window.is_degraded => Target::Others,
             Some(Role::Follower) => Target::Follower,
             _ => Target::One,
         };

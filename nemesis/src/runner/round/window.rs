@@ -25,6 +25,8 @@ pub(super) struct Window {
     pub nodes: Vec<(NodeId, Role)>,
     /// Whether only new and rare sites are armed.
     pub only_rare: bool,
+    /// Whether a member is out of the cluster, and its node is to be left alone.
+    pub is_degraded: bool,
     end: End,
     /// Told when the sites are armed.
     armed: Option<oneshot::Sender<()>>,
@@ -53,6 +55,7 @@ impl Window {
             phase,
             nodes,
             only_rare: false,
+            is_degraded: false,
             end,
             armed: None,
         }
@@ -63,6 +66,13 @@ impl Window {
             only_rare: idle.is_some(),
             ..Self::new(Phase::Steady, roles(view), End::After(idle))
         }
+    }
+
+    pub fn steady_without(view: &View, removed: &NodeId) -> Self {
+        let mut window = Self::steady(view, None);
+        window.nodes.retain(|(node, _)| node != removed);
+        window.is_degraded = true;
+        window
     }
 
     pub fn maintenance(
@@ -117,6 +127,8 @@ impl Round<'_, '_> {
             window.phase,
             Vec::from_iter(window.nodes.iter().map(|(_, role)| *role)),
         );
+        let mut actions = self.actions.clone();
+        actions.retain(|action| !window.is_degraded || *action != Action::PowerLossAll);
         let (choice, has_seen) = {
             let sites = &mut self.explorer.state().sites;
             let has_seen = sites.has_seen(phase);
@@ -124,11 +136,13 @@ impl Round<'_, '_> {
                 (Choice::only_rare(phase), has_seen)
             } else {
                 (
-                    sites.choose(phase, &roles, &self.actions, &mut self.stream.lock()),
+                    sites.choose(phase, &roles, &actions, &mut self.stream.lock()),
                     true,
                 )
             }
         };
+        // A frequent site is hit on the node that is armed first.
+        self.stream.lock().shuffle(&mut window.nodes);
         for (node, _) in &window.nodes {
             self.drain_points(node).await?;
         }

@@ -21,7 +21,7 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
             "Once all faults are healed, every server starts, becomes ready and catches up."
         }
         "server-status" => {
-            "No term has two leaders, no server's term goes back, and no log has a gap at the applied index."
+            "No term has two leaders, no term goes back, no log has a gap at the applied index, and no removed member keeps its vote."
         }
         "replicas" => {
             "After each recovery and at the end, all servers hold the same data in their own copies."

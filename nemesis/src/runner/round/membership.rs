@@ -1,0 +1,39 @@
+//! Crashes a server while another one is out of the cluster, so that it recovers from a snapshot with other members than the
+//! cluster began with.
+
+use super::window::Window;
+use super::{Round, Victim};
+use crate::explore::fault;
+use crate::members::Change;
+use crate::{Kind, Result, Target, View};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Time from the removal to the injection, in which snapshots are written, and from the recovery to the member's return, in
+/// which the restarted server reports its members.
+const BEFORE_INJECTION: Duration = Duration::from_millis(1_500);
+const AFTER_RECOVERY: Duration = Duration::from_millis(700);
+
+impl Round<'_, '_> {
+    pub(super) async fn membership(&self, view: View) -> Result<Option<Victim>> {
+        let (run, mut removal) = (self.run, fault(Kind::Members, Target::Follower, 0));
+        removal.variant = Some(Change::RemoveAdd.into());
+        let Some((removed, injection)) = self.start_on_follower(removal, &view).await? else {
+            return Ok(None);
+        };
+        let began = Instant::now();
+        run.wait(began + BEFORE_INJECTION, None).await?;
+        let victim = self
+            .chain(Window::steady_without(&view, &removed), None, &view)
+            .await?;
+        run.wait(Instant::now() + AFTER_RECOVERY, None).await?;
+        if let Some(removal) = self.episode.lock().faults.first_mut() {
+            removal.duration_ms = began.elapsed().as_millis() as u64;
+        }
+        run.announce_healing(&injection).await?;
+        if let Some((left, error)) = run.heal(injection, None).await? {
+            run.leave_unhealed(left, &error).await?;
+        }
+        Ok(victim)
+    }
+}
