@@ -134,13 +134,22 @@ impl Trace {
         if let OperationKind::Rename | OperationKind::Unlink | OperationKind::Rmdir = kind {
             self.forget_labels();
         }
-        // Consecutive writes to a file are one entry, however the kernel has split them.
-        if kind != OperationKind::Write || self.recent.back() != Some(operation) {
-            if self.recent.len() == RECENT_OPERATIONS {
-                self.recent.pop_front();
-            }
-            self.recent.push_back(operation.clone());
+        // Between two name operations, only the last write and the last sync of each file are kept. Otherwise the appends to a
+        // log would displace everything else.
+        let is_repeatable = |operation: &Operation| {
+            matches!(operation.kind, OperationKind::Write | OperationKind::Sync)
+        };
+        let mut repeatable = self
+            .recent
+            .iter()
+            .rev()
+            .take_while(|earlier| is_repeatable(earlier));
+        if let Some(age) = repeatable.position(|earlier| earlier == operation) {
+            self.recent.remove(self.recent.len() - 1 - age);
+        } else if self.recent.len() == RECENT_OPERATIONS {
+            self.recent.pop_front();
         }
+        self.recent.push_back(operation.clone());
     }
 
     /// Returns the last operations that succeeded, oldest first.
@@ -206,6 +215,21 @@ mod tests {
             ["1 after sync z", "1 after sync x"]
         );
         assert_eq!(drain_after(&[]), [""; 0]);
+    }
+
+    #[test]
+    fn appends_do_not_displace_the_other_recent_operations() {
+        use OperationKind::{Create, Sync, Write};
+        let mut trace = Trace::default();
+        for kind in [Create]
+            .into_iter()
+            .chain([Write, Sync].repeat(RECENT_OPERATIONS))
+            .chain([Write])
+        {
+            let label = Label::new(&["log".into()]);
+            trace.record(Side::After, &Operation { kind, label });
+        }
+        assert_eq!(trace.recent(), ["create log", "sync log", "write log"]);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 
 use super::prefill::{VALUE, filler};
 use super::prepare::Prepared;
+use super::recovering::Recovering;
+use crate::spec::load::RECOVERING;
 use crate::spec::{Background, Size};
 use checker::{Key, Op, Outcome, Value};
 use rand::RngExt;
@@ -22,7 +24,9 @@ const MOST_BEHIND: Duration = Duration::from_millis(100);
 const LEAST_KEYS: u64 = 1_000;
 
 /// Starts the writers that the spec asks for; they end with what is returned.
-pub fn start(prepared: &Prepared) -> JoinSet<()> {
+pub(super) fn start(prepared: &Prepared, recovering: &Recovering) -> JoinSet<()> {
+    let mut rules = prepared.spec.load.iter();
+    let pauses = rules.any(|rule| rule.servers == RECOVERING && rule.rate == Some(0));
     let mut tasks = JoinSet::new();
     if let Some(background) = &prepared.spec.background {
         for number in 0..background.clients {
@@ -30,6 +34,7 @@ pub fn start(prepared: &Prepared) -> JoinSet<()> {
                 system: prepared.system.clone(),
                 nodes: prepared.nodes(),
                 node: number,
+                pauses_while: pauses.then(|| recovering.clone()),
                 deadline: prepared.spec.deadline.0,
                 every: Duration::from_secs_f64(background.clients as f64 / background.rate as f64),
                 keys: keys(background, prepared.spec.prefill),
@@ -54,6 +59,7 @@ struct Writer {
     nodes: Vec<NodeId>,
     /// Counts through the nodes.
     node: usize,
+    pauses_while: Option<Recovering>,
     deadline: Duration,
     every: Duration,
     keys: u64,
@@ -77,6 +83,9 @@ impl Writer {
                 tokio::time::sleep_until(due).await;
                 let earliest = Instant::now().checked_sub(MOST_BEHIND).unwrap_or(due);
                 due = due.max(earliest) + self.every;
+                if self.pauses_while.as_ref().is_some_and(Recovering::is_now) {
+                    continue;
+                }
                 count += 1;
                 let op = Op::Write {
                     key: Key::Int(FILLING + rng.random_range(0..self.keys) as i64),

@@ -1,6 +1,7 @@
 //! The nemesis at work in a run: its steps go into the history and the progress line.
 
 use super::prepare::Prepared;
+use super::recovering::Recovering;
 use super::recovery::Control;
 use crate::exit::Result;
 use crate::interpreter::{Clock, NemesisNote};
@@ -62,6 +63,7 @@ pub struct Company {
     pub active: ActiveFaults,
     pub recent: Recent,
     pub recovery: Arc<Control>,
+    pub recovering: Recovering,
 }
 
 /// A stretch of this length (in nanoseconds) tells how clients are served now, and a longer one how they were.
@@ -199,6 +201,7 @@ impl nemesis::Observer for Notes {
     fn step(&mut self, record: &FaultRecord) {
         self.company.active.note(record);
         self.company.recovery.note_fault(record);
+        self.company.recovering.note(record);
         match record.step {
             Step::Intend => self.before.push(self.level(BEFORE)),
             Step::Heal if self.changing.contains(&record.fault) => self.before.clear(),

@@ -2,6 +2,7 @@
 //! and the final reads.
 
 use super::faults::{self, ActiveFaults};
+use super::recovering::Recovering;
 use super::recovery::{self, Control, RecoveryMonitor};
 use super::replicas::{self, Noting, Written};
 use super::server_load::ServerLoad;
@@ -180,8 +181,9 @@ impl<'a> Underway<'a> {
         // Writing it took its time.
         self.stored.marks.load_start = clock.now();
         let mut load_stopped = stop_load.subscribe();
-        let mut background = super::background::start(self.prepared);
-        let operations = generator(self.prepared, &active, &self.watchers.recent);
+        let recovering = Recovering::new(self.control.clone());
+        let mut background = super::background::start(self.prepared, &recovering);
+        let operations = generator(self.prepared, &active, &self.watchers.recent, &recovering);
         let mut generator = Noting {
             generator: operations,
             written: self.written.clone(),
@@ -194,6 +196,7 @@ impl<'a> Underway<'a> {
                 active,
                 recent: self.watchers.recent.clone(),
                 recovery: self.control.clone(),
+                recovering,
             };
             let context = self.nemesis.clone();
             let stop = stopped.clone();
@@ -375,7 +378,8 @@ impl<'a> Underway<'a> {
 
     /// Ends whoever watched and recorded; returns the remarks on the whole run.
     async fn end(mut self) -> Result<Vec<String>> {
-        let has_failed = self.has_failed();
+        let has_failed =
+            self.has_failed() || self.prepared.spec.fail_fast && *self.violation.borrow();
         self.watchers.finish().await?;
         self.stored.marks.end = self.clock.now();
         self.recorder.finish()?;
@@ -421,10 +425,15 @@ impl<'a> Underway<'a> {
 }
 
 /// The operations of the main phase, at the rate of the spec.
-fn generator(prepared: &Prepared, active: &ActiveFaults, recent: &Recent) -> TimeLimit {
+fn generator(
+    prepared: &Prepared,
+    active: &ActiveFaults,
+    recent: &Recent,
+    recovering: &Recovering,
+) -> TimeLimit {
     let paced = Stagger::new(
         prepared.spec.rate as f64,
-        ServerLoad::of(prepared, active, recent),
+        ServerLoad::of(prepared, active, recent, recovering),
         workloads::seed::stream(prepared.seed, "stagger"),
     );
     // The schedule may overrun its time when faults take longer; not without end, though.

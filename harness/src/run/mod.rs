@@ -20,6 +20,7 @@ pub mod prefill;
 pub mod prepare;
 pub mod program;
 mod record;
+mod recovering;
 pub(crate) mod recovery;
 mod replicas;
 mod server_checks;

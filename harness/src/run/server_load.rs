@@ -5,7 +5,8 @@
 
 use super::faults::ActiveFaults;
 use super::prepare::Prepared;
-use crate::spec::load::LoadRule;
+use super::recovering::Recovering;
+use crate::spec::load::{LoadRule, RECOVERING};
 use crate::watch::recent::Recent;
 use checker::{Event, Phase, ProcessId, Reason};
 use rand::RngExt;
@@ -30,13 +31,19 @@ pub struct ServerLoad {
     rests: Vec<u64>,
     active: ActiveFaults,
     recent: Recent,
+    recovering: Recovering,
     /// Whether to read, given the percentage.
     reads: Box<dyn FnMut(u32) -> bool + Send>,
 }
 
 impl ServerLoad {
     /// The workload of a run, under its rules.
-    pub fn of(prepared: &Prepared, active: &ActiveFaults, recent: &Recent) -> Boxed {
+    pub fn of(
+        prepared: &Prepared,
+        active: &ActiveFaults,
+        recent: &Recent,
+        recovering: &Recovering,
+    ) -> Boxed {
         let (spec, workload) = (&prepared.spec, prepared.workload.generator(prepared.seed));
         if spec.load.is_empty() {
             return workload;
@@ -50,6 +57,7 @@ impl ServerLoad {
             rests: vec![0; spec.clients],
             active: active.clone(),
             recent: recent.clone(),
+            recovering: recovering.clone(),
             reads: Box::new(move |percent| random.random_ratio(percent, 100)),
         })
     }
@@ -61,6 +69,7 @@ impl ServerLoad {
             (rule.during.is_none() || hit.is_some())
                 && match rule.servers.as_str() {
                     "all" => true,
+                    RECOVERING => self.recovering.is_now(),
                     "leader" => leads(),
                     "follower" => !leads(),
                     "hit" => hit.iter().flatten().any(|target| target == node),

@@ -6,12 +6,15 @@ use serde::{Deserialize, Serialize};
 use testbed::NodeId;
 
 /// What a rule can name besides a node.
-const ROLES: [&str; 4] = ["all", "leader", "follower", "hit"];
+const ROLES: [&str; 5] = ["all", "leader", "follower", "hit", RECOVERING];
+/// Stands for all servers from the healing of a fault until they have recovered.
+pub(crate) const RECOVERING: &str = "recovering";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LoadRule {
-    /// A node, `all`, `leader`, `follower`, or `hit`: the targets of faults that are in force.
+    /// A node, `all`, `leader`, `follower`, `hit` (the targets of faults that are in force) or `recovering` (all, from the
+    /// healing of a fault until they have recovered and their data have been checked).
     pub servers: String,
     /// Only while the fault of this number is in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -13,6 +13,8 @@ use testbed::disk::Point;
 
 /// Cost of one try. The preferences among equally tried sites add up to less.
 const TRY: u32 = 8;
+/// How often the most promising sites are tried again before the least promising are tried at all.
+const EARLY_REPEATS: u32 = 2;
 /// Cost of a site that another machine tries first.
 const FOREIGN: u32 = 4 * TRY;
 /// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
@@ -261,19 +263,6 @@ impl Sites {
 
     fn cost(&self, site: &Site, action: Action) -> u32 {
         let tries = |site: &Site| self.known.get(site).map_or(0, |known| known.tries(action));
-        let (is_before, operation) = (site.point.is_before(), site.point.operation());
-        // The state before an operation is mostly the one after its predecessor, so one side of each comes first.
-        let is_secondary = match operation {
-            "rename" => false,
-            "sync" => !is_before,
-            _ => is_before != action.is_error(),
-        };
-        // What removes or publishes data has the narrowest windows, which no other fault would hit.
-        // Errors are most often ignored where data are written.
-        let is_routine = match action {
-            Action::Kill => !["rename", "unlink", "rmdir", "truncate"].contains(&operation),
-            _ => action.is_error() && !["write", "sync"].contains(&operation),
-        };
         let is_tried_in_other_role = Role::ALL.into_iter().any(|role| {
             let other = Site {
                 role,
@@ -289,15 +278,22 @@ impl Sites {
                         .get(site)
                         .is_some_and(|known| known.tries(other) > tries(site))
             });
-        // Both actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
+        let point = &site.point;
+        // These actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
         let is_unpromising = match action {
-            Action::PowerLossAll => (is_before, operation) != (true, "sync"),
-            _ => action.hits_transfer() && self.is_known_in(Phase::Steady, &site.point),
+            Action::PowerLossAll => (point.is_before(), point.operation()) != (true, "sync"),
+            _ => action.hits_transfer() && self.is_known_in(Phase::Steady, point),
         };
-        TRY * (tries(site) + u32::from(is_unpromising))
-            + u32::from(is_routine)
-            + 2 * u32::from(is_secondary)
-            + 4 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
+        let of_tries = match rank(point, action) {
+            // Whether a crash does damage, and whether that is seen, also depends on the state and the settings.
+            0 if action.is_crash() => {
+                (2 * tries(site)).max(TRY * tries(site).saturating_sub(EARLY_REPEATS))
+            }
+            rank => TRY * tries(site) + rank,
+        };
+        of_tries
+            + TRY * u32::from(is_unpromising)
+            + 3 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
             + FOREIGN * u32::from(!(self.is_own)(site))
     }
 
@@ -318,6 +314,21 @@ impl Sites {
             let point = point.clone();
             self.known.contains_key(&Site { phase, role, point })
         })
+    }
+}
+
+/// Returns how late a point comes among those that were tried equally often.
+///
+/// A rename publishes a file and an unlink discards one, so a crash behind them is the likeliest to leave files that do not
+/// fit together. The state before an operation is mostly the one after its predecessor, so one side of each comes last.
+fn rank(point: &Point, action: Action) -> u32 {
+    match (action, point.is_before(), point.operation()) {
+        (Action::IoError | Action::NoSpace, _, "write" | "sync") => 1,
+        (Action::IoError | Action::NoSpace, ..) => 2,
+        (Action::TornWrite | Action::PowerLossAll, true, "sync") | (_, false, "rename") => 0,
+        (Action::PowerLoss, true, "sync") | (_, false, "unlink" | "truncate") => 1,
+        (_, true, "rename" | "sync") | (_, false, "create" | "rmdir") => 3,
+        _ => 4,
     }
 }
 

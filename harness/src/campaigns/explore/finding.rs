@@ -11,7 +11,8 @@ use std::path::Path;
 /// Maximum number of files or operations that the sentence about a missing sync names.
 const MAX_NAMED: usize = 3;
 
-/// Returns what a run that failed shows of a scenario. `is_mildest`: the variants under milder conditions have passed.
+/// Returns what a run that failed shows of a scenario. `is_mildest`: the shorter and milder variants have passed, so its last
+/// injection is needed. Otherwise the first is named, of which the others are consequences.
 pub(super) fn describe(scenario: &Scenario, failed: &Judged, is_mildest: bool) -> Finding {
     let mut finding = Finding::default();
     let (symptom, reason) = outcome::symptoms(&failed.results)
@@ -20,7 +21,11 @@ pub(super) fn describe(scenario: &Scenario, failed: &Judged, is_mildest: bool) -
         .unwrap_or(("", &failed.results.reason));
     (finding.symptom, finding.reason) = (symptom.to_owned(), reason.to_owned());
     (finding.steps, finding.conditions) = (scenario.describe(), scenario.conditions());
-    let hit = scenario.hits().next_back();
+    let hit = if is_mildest {
+        scenario.hits().next_back()
+    } else {
+        scenario.hits().next()
+    };
     finding.site = hit.map(|hit| outcome::site(&hit.site));
     finding.action = hit.map(|hit| hit.action.to_string());
 

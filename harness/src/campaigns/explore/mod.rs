@@ -40,7 +40,7 @@ use systems::System;
 /// Length of a round's load, for a store without a `stretch`. A round is also at least so many times as long as it takes to
 /// deploy and check one.
 const ROUND_TIME: Duration = Duration::from_secs(20);
-const LOAD_PER_OVERHEAD: u32 = 5;
+const LOAD_PER_OVERHEAD: u32 = 4;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -238,7 +238,9 @@ impl<'a> Search<'a> {
                 .saturating_sub(judged.results.marks.load_start),
         );
         let overhead = began.elapsed().saturating_sub(load);
-        self.overhead = Some(self.overhead.map_or(overhead, |least| least.min(overhead)));
+        if judged.results.valid != Validity::Invalid {
+            self.overhead = Some(self.overhead.map_or(overhead, |least| least.min(overhead)));
+        }
 
         let sites = outcome::sites(&log, &self.explorer);
         let last_sites = self

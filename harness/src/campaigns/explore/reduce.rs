@@ -19,6 +19,11 @@ const CONFIRMATION: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT: (Duration, u32) = (Duration::from_secs(8), 3);
 const REPETITION: (Duration, u32) = (Duration::from_secs(60), 20);
 
+/// The share of an exploration's time beyond which no further reduction begins: of a finding that resembles a reduced one,
+/// and of any.
+const MAX_REDUCTION_SHARE: f64 = 0.2;
+const MAX_NOVEL_REDUCTION_SHARE: f64 = 0.5;
+
 /// The simplest scenario that is known to fail, and the run that shows it.
 struct Reduction<'a> {
     search: &'a Search<'a>,
@@ -83,7 +88,7 @@ impl Search<'_> {
         if known.is_some_and(|known| known.is_reproduced) {
             return remove_data(judged.folder.path());
         }
-        if !self.header.reduces {
+        if !self.header.reduces || !self.is_worth_reducing(&first, before) {
             first.spec = self.keep_spec(&scenario, spec, &judged)?;
             return self.append(Entry::Finding(Box::new(first)));
         }
@@ -102,6 +107,28 @@ impl Search<'_> {
         let mut reduced = reduction.run(suspects, first).await?;
         reduced.reduction_s = began.elapsed().as_secs_f64();
         self.append(Entry::Finding(Box::new(reduced)))
+    }
+
+    /// One bug can show at many points. Findings are therefore reduced only while that leaves enough time to the search,
+    /// and the first of a symptom in a phase has priority.
+    fn is_worth_reducing(&self, finding: &Finding, before: &Summary) -> bool {
+        let class = |finding: &Finding| {
+            (
+                finding.symptom.clone(),
+                finding.site.as_ref().map(|site| site.phase.clone()),
+            )
+        };
+        let known = || before.findings.iter().map(|merged| &merged.finding);
+        let is_novel = !known().any(|known| known.is_reproduced && class(known) == class(finding));
+        let reducing_s =
+            before.seconds - before.rounds.iter().map(|round| round.seconds).sum::<f64>();
+        let share = reducing_s / self.began.elapsed().as_secs_f64();
+        share
+            < if is_novel {
+                MAX_NOVEL_REDUCTION_SHARE
+            } else {
+                MAX_REDUCTION_SHARE
+            }
     }
 
     /// Writes the spec that repeats a scenario into the directory of a run that it failed, and returns its path.

@@ -5,6 +5,7 @@
 
 use crate::exit::{Failure, Result};
 use crate::run::{prefill, prepare};
+use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Background, Setting, Size, Span, Spec};
 use nemesis::Kind;
 use nemesis::stream::Stream;
@@ -27,11 +28,13 @@ const OTHER_FAULTS: [Kind; 8] = [
 ];
 /// Seconds of writes between two snapshots, in tenths. Rounds take these in turn: short intervals reach the points of a
 /// snapshot sooner, and long ones keep damage from being repaired by the next.
-const INTERVAL_TENTHS: [u64; 4] = [3, 8, 2, 15];
+const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
 /// A store whose log must grow for longer than this before a follower is left behind gets background writes.
 const MAX_ABSENCE_SECONDS: u64 = 3;
 const MAX_BACKGROUND_RATE: u64 = 2_000;
 const BACKGROUND_KEYS: u64 = 200;
+/// Interval between probes in rounds whose load pauses during recoveries. Probes write too.
+const QUIET_PROBE_INTERVAL: Span = Span(Duration::from_millis(120));
 /// A round is valid with this many operations, however its time was cut.
 const MIN_OPS: u64 = 10;
 
@@ -120,6 +123,17 @@ pub(super) fn draw(
             value: Size(stream.between(600, 3_000)),
             keys: BACKGROUND_KEYS,
         });
+    }
+    // Some bugs need writes during a recovery. Others are repaired by the snapshot that these make necessary.
+    if spec.nodes >= 3 && index % 2 == 0 {
+        let rule = LoadRule {
+            servers: RECOVERING.into(),
+            during: None,
+            rate: Some(0),
+            read_percent: None,
+        };
+        spec.load.insert(0, rule);
+        spec.probe_every = spec.probe_every.max(QUIET_PROBE_INTERVAL);
     }
     // About half of the workload's operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);

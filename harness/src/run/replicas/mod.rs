@@ -75,7 +75,7 @@ struct Difference {
 pub struct EndOfRun<'a> {
     pub written: &'a Written,
     pub time: u64,
-    /// Whether a server is certain not to recover, so that waiting for it is pointless.
+    /// Whether the run has ended early at a violation, so that waiting for differences to go away is pointless.
     pub has_failed: bool,
 }
 

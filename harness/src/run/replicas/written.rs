@@ -12,6 +12,9 @@ use workloads::{Context, Generator, Next};
 /// Maximum number of lists whose acknowledged elements are remembered.
 const MAX_ACKNOWLEDGED_LISTS: usize = 24;
 
+/// The key of a list, and its acknowledged elements.
+type AcknowledgedList = (Key, BTreeSet<i64>);
+
 /// A list or set sorts first: it keeps the trace of every write.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Object {
@@ -47,7 +50,7 @@ pub(super) struct Writes {
 pub struct Written {
     objects: Arc<Mutex<BTreeMap<Object, Writes>>>,
     /// The acknowledged elements of the lists that were last appended to, the most recent last.
-    acknowledged: Arc<Mutex<Vec<(Key, BTreeSet<i64>)>>>,
+    acknowledged: Arc<Mutex<Vec<AcknowledgedList>>>,
 }
 
 impl Written {
@@ -56,7 +59,7 @@ impl Written {
     }
 
     /// Returns the acknowledged elements of the most recently written lists of the ledgers.
-    pub fn acknowledged_appends(&self) -> Vec<(Key, BTreeSet<i64>)> {
+    pub fn acknowledged_appends(&self) -> Vec<AcknowledgedList> {
         self.acknowledged.lock().iter().rev().cloned().collect()
     }
 

@@ -38,14 +38,12 @@ fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
 }
 
 #[test]
-fn every_site_is_tried_before_any_is_tried_again() {
+fn renames_come_first_and_then_every_site_is_tried_equally_often() {
     let mut sites = observed();
-    for _ in 0..3 {
-        let mut hit =
-            Vec::from_iter((0..SEQUENCE.len()).map(|_| kill(&mut sites, &SEQUENCE).unwrap()));
-        hit.sort_by_key(|name| SEQUENCE.iter().position(|other| other == name));
-        assert_eq!(hit, SEQUENCE);
-    }
+    let hit = Vec::from_iter((0..42).map(|_| kill(&mut sites, &SEQUENCE).unwrap()));
+    assert_eq!(hit[0], SEQUENCE[3]);
+    let count = |name: &str| hit.iter().filter(|hit| **hit == name).count();
+    assert_eq!(SEQUENCE.map(count), [10, 10, 10, 12]);
 }
 
 #[test]

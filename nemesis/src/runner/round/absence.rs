@@ -19,6 +19,8 @@ use tokio::time::Instant;
 
 /// Entries that a follower may have received beyond what was committed when it left.
 const ENTRIES_IN_FLIGHT: u64 = 10;
+/// Time after which the rate of new entries is known.
+const RATE_SAMPLE: Duration = Duration::from_secs(3);
 
 impl Round<'_, '_> {
     pub(super) async fn catch_up(&self, view: View) -> Result<Option<Victim>> {
@@ -80,7 +82,15 @@ impl Round<'_, '_> {
                 (None, Some(kept)) if index > 0 => index > needed + kept && elapsed >= absence,
                 (None, _) => elapsed >= absence,
             };
+            // At this rate it would take too long. The follower then catches up from the log.
+            let share =
+                (index.saturating_sub(needed) as f64) / entries_kept.unwrap_or(0).max(1) as f64;
+            let is_hopeless = entries_kept.is_some()
+                && index > 0
+                && elapsed >= RATE_SAMPLE
+                && MAX_ABSENCE.mul_f64(share) < elapsed;
             if is_compacted
+                || is_hopeless
                 || elapsed >= MAX_ABSENCE
                 || self.run.wait(Instant::now() + SETTLE_PAUSE, None).await? == Go::Stop
             {

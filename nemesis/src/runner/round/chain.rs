@@ -73,9 +73,9 @@ impl Round<'_, '_> {
             .unwrap_or_else(|| Window::recovery(reached.node));
         next.is_degraded = window.is_degraded;
         // Leaving a follower behind takes long, so its catch-up is interrupted more often than a recovery.
-        let odds = if next.phase == Phase::CatchUp { 4 } else { 2 };
+        let percent = if next.phase == Phase::CatchUp { 70 } else { 35 };
         next.only_rare =
-            injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(odds) == 0;
+            injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(100) >= percent;
         Some(next)
     }
 
