@@ -195,6 +195,14 @@ impl Disk {
         named.collect()
     }
 
+    /// Switches the observation of crash points off or on, so that a benchmark can measure its cost.
+    #[doc(hidden)]
+    pub fn set_observing(&self, is_observing: bool) {
+        self.served
+            .is_unobserved
+            .store(!is_observing, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Returns the point at which the disk is frozen, if it is.
     pub fn frozen(&self) -> Option<Freeze> {
         self.served.gate.frozen()

@@ -47,6 +47,8 @@ pub struct Served {
     activity: Mutex<Activity>,
     /// Its lock is taken before `tree`.
     pub gate: Gate,
+    /// Whether operations pass the gate without a name. Only a benchmark sets this.
+    pub is_unobserved: AtomicBool,
     /// Absent if names are durable at once. Only `writeback_delay` is locked while this is.
     journal: Mutex<Option<Journal>>,
     /// Sequence number of the next name operation in the journal.
@@ -98,6 +100,7 @@ impl Served {
             writeback_delay: Mutex::new(WRITEBACK_DELAY),
             activity: Mutex::default(),
             gate: Gate::default(),
+            is_unobserved: AtomicBool::new(false),
             journal: Mutex::default(),
             next_sequence: AtomicU64::new(0),
         })

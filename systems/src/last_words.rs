@@ -211,4 +211,12 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn a_parting_message_explains_an_exit_better_than_a_warning_but_not_than_an_error() {
+        let parting = "store: entries 7 to 9 are missing";
+        assert_eq!(super::cause(&format!("WARN slow disk\n{parting}")), parting);
+        assert_eq!(super::cause("ERROR no port\nbye"), "ERROR no port");
+        assert_eq!(super::cause("WARN no port\nINFO bye"), "WARN no port");
+    }
 }

@@ -11,6 +11,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 /// A file as a request refers to it.
 #[derive(Clone, Copy)]
@@ -62,8 +63,11 @@ impl<'a> Mutation<'a> {
         kind: OperationKind,
         subjects: &[Subject<'_>],
     ) -> Self {
+        let is_observed = !server.0.is_unobserved.load(Ordering::Relaxed);
         Self {
-            operation: server.0.operation(kind, subjects),
+            operation: is_observed
+                .then(|| server.0.operation(kind, subjects))
+                .flatten(),
             caller: request.pid(),
             data: &[],
             synced: None,

@@ -163,3 +163,23 @@ fn a_sync_that_fails_at_a_point_drops_its_data() {
     disk.lose_power().unwrap();
     assert_eq!(fs::read(&path).unwrap(), [0; 4]);
 }
+
+#[test]
+fn a_disk_that_is_armed_with_all_but_the_known_points_freezes_at_a_new_one() {
+    let Some((folder, disk)) = disk(|_| {}) else {
+        return;
+    };
+    let known = r#"cd "$0" && rm -f closed && echo text > closed"#;
+    assert!(script(folder.path(), known).wait().unwrap().success());
+    assert!(script(folder.path(), known).wait().unwrap().success());
+    disk.arm_all_except(&Vec::from_iter(disk.points().into_keys()));
+    let mut shell = script(folder.path(), &format!("{known} && mv closed moved"));
+    assert_eq!(
+        await_freeze(&disk).point.to_string(),
+        "before rename closed -> moved"
+    );
+    // The kernel releases a closed file a moment later.
+    until(|| (disk.unsynced_files() == [("closed".to_owned(), false)]).then_some(()));
+    disk.act(PointAction::Resume);
+    assert!(shell.wait().unwrap().success());
+}

@@ -23,7 +23,7 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 pub struct Explore {
     /// YAML file with settings, which flags override; or the directory of an exploration, to resume it
     pub spec: Option<PathBuf>,
-    /// How long to search, without the time that the last finding takes to reduce [default: 10m]
+    /// How long to search, after which the last findings may still be reduced [default: 10m]
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     /// Directory name below the run store

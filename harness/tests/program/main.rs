@@ -9,6 +9,7 @@ mod disk;
 mod earlier;
 mod evidence;
 mod explorations;
+mod explore;
 mod faults;
 mod filesystem;
 mod gc;

@@ -15,7 +15,7 @@ recovery-rewrites-log   kill during recovery   drops a torn tail by rewriting th
 snapshot-error-ignored  I/O error, then kill   publishes a snapshot that it failed to write
 sync-retried            I/O error, lost data   retries a failed sync of the log
 snapshot-not-synced     lost data              renames the snapshot without syncing it
-manifest-not-synced     lost data              renames the manifest without syncing it (`ordered` hides this)
+manifest-not-synced     lost data              renames the manifest without syncing it
 ack-before-sync         lost data              acknowledges a write just before it syncs the log
 torn-tail-refused       torn                   treats an incomplete last record as corruption
 torn-tail-kept          torn, then kill        appends behind an incomplete record, which hides all later ones

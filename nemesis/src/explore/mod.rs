@@ -26,6 +26,7 @@ use scenario::Scenarios;
 use serde::{Deserialize, Serialize};
 use sites::Sites;
 use std::fmt;
+use std::time::Duration;
 use testbed::disk::Point;
 
 named! {
@@ -72,7 +73,7 @@ impl fmt::Display for Site {
 }
 
 /// An action that was injected at a site.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hit {
     pub site: Site,
@@ -113,6 +114,8 @@ pub(crate) struct State {
     pub scenarios: Scenarios,
     pub log: RoundLog,
     pub injections: u64,
+    /// Moving average of the time from the end of a fault until the servers are verified.
+    pub recovery: Duration,
     /// The actions that the cluster of the last round allowed.
     pub actions: Vec<Action>,
 }
@@ -125,6 +128,7 @@ impl Explorer {
             scenarios: Scenarios::default(),
             log: RoundLog::default(),
             injections: 0,
+            recovery: Duration::ZERO,
             actions: Vec::new(),
         }))
     }
@@ -147,6 +151,11 @@ impl Explorer {
     /// Returns the actions that the cluster of the last round allowed.
     pub fn actions(&self) -> Vec<Action> {
         self.state().actions.clone()
+    }
+
+    /// Returns how long it has recently taken from the end of a fault until the servers were verified.
+    pub fn recovery_time(&self) -> Duration {
+        self.state().recovery
     }
 
     /// Returns the number of injections that this explorer has made.

@@ -7,7 +7,7 @@
 
 use super::{Action, Phase, Role, Site};
 use crate::Stream;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use testbed::disk::Point;
 
@@ -19,6 +19,8 @@ const EARLY_REPEATS: u32 = 2;
 const FOREIGN: u32 = 4 * TRY;
 /// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
 const MAX_SITES: usize = 400;
+/// How often the power is cut because files of one name are unsynced. Many such files, like pid files, do not matter.
+const MAX_LOSSES: u32 = 3;
 /// Bounds of the time for which the sites of the steady phase are awaited.
 const MIN_WAIT: Duration = Duration::from_millis(1_200);
 const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -30,6 +32,8 @@ pub(crate) struct Sites {
     /// For how long the steady phase has been observed.
     steady_time: Duration,
     draws: BTreeMap<(Phase, Action), u32>,
+    /// How often the files of each masked name were seen closed and unsynced.
+    losses: BTreeMap<Point, u32>,
     is_own: Box<dyn Fn(&Site) -> bool + Send>,
 }
 
@@ -90,6 +94,7 @@ impl Sites {
             order: Vec::new(),
             steady_time: Duration::ZERO,
             draws: BTreeMap::new(),
+            losses: BTreeMap::new(),
             is_own,
         }
     }
@@ -150,6 +155,14 @@ impl Sites {
         }
     }
 
+    /// Makes an action wait for a few turns after it has caused a violation, which it would most likely find again. Kills are
+    /// exempt, because every site is to get one.
+    pub fn note_violation(&mut self, action: Action) {
+        for phase in Phase::ALL.into_iter().filter(|_| action != Action::Kill) {
+            *self.draws.entry((phase, action)).or_default() += 2;
+        }
+    }
+
     /// Records that none of the awaited sites came.
     pub fn note_miss(&mut self, choice: &Choice) {
         for site in &choice.awaited {
@@ -177,7 +190,7 @@ impl Sites {
             .filter(|action| sites().any(|(site, _)| action.applies_at(site)));
         let behind_its_share = |action: &Action| {
             let draws = self.draws.get(&(phase, *action)).copied().unwrap_or(0);
-            (u64::from(draws) * 1_000 + stream.below(1_000)) / weight(*action, has_unkilled)
+            (u64::from(draws) * 1_000 + stream.between(600, 1_200)) / weight(*action, has_unkilled)
         };
         let Some(action) = useful.copied().min_by_key(behind_its_share) else {
             return Choice::only_rare(phase);
@@ -204,6 +217,30 @@ impl Sites {
         };
         *self.draws.entry((phase, action)).or_default() += 1;
         choice
+    }
+
+    /// Chooses an action for all sites of a phase.
+    pub fn everywhere(&self, phase: Phase, action: Action) -> Choice {
+        let armed = self.in_phase(phase).map(|(site, _)| site.clone()).collect();
+        Choice {
+            action,
+            armed,
+            ..Choice::only_rare(phase)
+        }
+    }
+
+    /// Returns whether one of these unsynced files has not been lost often enough, and counts this time if so.
+    pub fn is_worth_losing(&mut self, paths: impl Iterator<Item = String>) -> bool {
+        let mut is_worth_it = false;
+        let names = paths.filter_map(|path| format!("after write {path}").parse().ok());
+        for point in BTreeSet::<Point>::from_iter(names) {
+            if self.losses.len() < MAX_SITES {
+                let losses = self.losses.entry(point).or_default();
+                is_worth_it |= *losses < MAX_LOSSES;
+                *losses += 1;
+            }
+        }
+        is_worth_it
     }
 
     /// Returns the points that a server of this role may pass under a choice. All others are armed.
@@ -336,7 +373,7 @@ fn rank(point: &Point, action: Action) -> u32 {
 fn weight(action: Action, has_unkilled: bool) -> u64 {
     match action {
         Action::Kill if has_unkilled => 16,
-        Action::Kill | Action::PowerLoss => 5,
+        Action::Kill | Action::PowerLoss => 6,
         Action::PowerLossAll | Action::TornWrite | Action::IoError => 4,
         Action::KillSender | Action::CutLink | Action::NoSpace => 2,
         Action::HoldLink | Action::Delay => 1,

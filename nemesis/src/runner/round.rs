@@ -40,6 +40,8 @@ pub(super) struct Round<'r, 'a> {
     actions: Vec<Action>,
     can_transfer: bool,
     episode: Mutex<Episode>,
+    /// The nodes that have got an I/O error, at which a server may stop.
+    nodes_with_errors: Mutex<Vec<NodeId>>,
 }
 
 /// The last fault of an episode that was injected at a site.
@@ -66,6 +68,7 @@ impl<'r, 'a> Round<'r, 'a> {
             actions,
             can_transfer: is_available(Kind::Transfer),
             episode: Mutex::default(),
+            nodes_with_errors: Mutex::default(),
         }
     }
 
@@ -98,7 +101,9 @@ impl<'r, 'a> Round<'r, 'a> {
                 Scenario::Membership => self.membership(view).await?,
                 Scenario::OtherFault => self.other_fault(other_faults.next(), view).await?,
             };
-            let is_verified = self.expose(victim).await?;
+            let victim = self.lose_unsynced_files(victim).await?;
+            // An exit that no injected error explains is a violation, which later episodes would only obscure.
+            let is_verified = self.expose(victim).await? && !self.has_unexplained_exit();
             self.finish_episode(scenario, began.elapsed(), is_verified);
             if !is_verified {
                 break;
@@ -193,6 +198,45 @@ impl<'r, 'a> Round<'r, 'a> {
         Ok(started.map(|(injection, _)| (node, injection)))
     }
 
+    /// Cuts the power of a node that has closed a file without syncing it, before a later snapshot replaces that file.
+    async fn lose_unsynced_files(&self, victim: Option<Victim>) -> Result<Option<Victim>> {
+        if victim.as_ref().is_some_and(|victim| victim.swallowed_error)
+            || !self.run.unhealed.lock().is_empty()
+        {
+            return Ok(victim);
+        }
+        for node in self.run.ctx.node_ids() {
+            let Ok(Ok(files)) = disks::order(&disks::of(self.run.ctx, &node)?, |disk| {
+                disk.unsynced_files()
+            })
+            .await
+            else {
+                continue;
+            };
+            let closed = files
+                .into_iter()
+                .filter(|(_, is_open)| !is_open)
+                .map(|(path, _)| path);
+            if self.explorer.state().sites.is_worth_losing(closed) {
+                let view = View::take(self.run.ctx).await;
+                let is_victim = victim.as_ref().is_some_and(|victim| victim.node == node);
+                let hit = self
+                    .chain(Window::power_loss(&view, &node, is_victim), None, &view)
+                    .await?;
+                return Ok(hit.or(victim));
+            }
+        }
+        Ok(victim)
+    }
+
+    fn has_unexplained_exit(&self) -> bool {
+        let exits = &self.run.summary.lock().unexpected_exits;
+        let errors = self.nodes_with_errors.lock();
+        exits
+            .iter()
+            .any(|exit| !exit.with_host && !errors.contains(&exit.node))
+    }
+
     /// Crashes a victim that has swallowed an error, has the servers checked, and makes the victim lead, so that clients see
     /// its data. Returns whether all was verified.
     async fn expose(&self, victim: Option<Victim>) -> Result<bool> {
@@ -248,6 +292,12 @@ impl<'r, 'a> Round<'r, 'a> {
                 if let Some(last) = self.episode.lock().faults.last_mut() {
                     last.pause_ms = began.elapsed().as_millis() as u64 + PAUSE_MARGIN_MS;
                 }
+                let recovery = &mut self.explorer.state().recovery;
+                *recovery = if is_over {
+                    *recovery
+                } else {
+                    (*recovery * 3 + began.elapsed()) / 4
+                };
                 return Ok(!is_over);
             }
         }
@@ -280,7 +330,11 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.planned += episode.faults.len();
         summary.replay.extend(episode.faults.iter().cloned());
         let mut state = self.explorer.state();
-        state.scenarios.note(scenario, took);
+        if is_verified {
+            state.scenarios.note(scenario, took);
+        } else if let Some(first) = episode.hits.first() {
+            state.sites.note_violation(first.action);
+        }
         if !episode.faults.is_empty() {
             state.log.episodes.push(episode);
         }

@@ -51,7 +51,12 @@ impl Exploration {
     /// Returns whether both test the same store under the same conditions, so that their coverage adds up.
     pub fn has_subject_of(&self, other: &Self) -> bool {
         (&self.system, self.nodes, &self.filesystem, &self.settings)
-            == (&other.system, other.nodes, &other.filesystem, &other.settings)
+            == (
+                &other.system,
+                other.nodes,
+                &other.filesystem,
+                &other.settings,
+            )
     }
 }
 

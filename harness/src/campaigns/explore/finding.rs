@@ -141,3 +141,38 @@ fn texts(record: &FaultRecord, key: &str) -> Vec<String> {
     let list = record.proof.get(key).cloned().map(serde_json::from_value);
     list.and_then(Result::ok).unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn missing(conditions: &str, files: &[&str]) -> Option<String> {
+        let mut finding = Finding::default();
+        finding.conditions = conditions.into();
+        finding.unsynced_files = files.iter().map(|file| (*file).to_owned()).collect();
+        finding.lost_operations = vec!["n1: rename snap/7.tmp -> snap/7.db".into()];
+        missing_sync(&finding)
+    }
+
+    #[test]
+    fn the_missing_sync_is_that_of_what_the_mildest_conditions_take() {
+        let files = ["n1: log (open)", "n1: snap/7.db (closed)"];
+        let starts =
+            |conditions, files, start| missing(conditions, files).unwrap().starts_with(start);
+        assert!(starts(
+            "lost-data",
+            &files[..],
+            "fsync of `snap/7.db`, which"
+        ));
+        assert!(starts("lost-data", &files[..1], "fsync of `log` before"));
+        assert!(starts(
+            "posix",
+            &files[..],
+            "fsync of the directory `snap` after `rename"
+        ));
+        assert_eq!(
+            [missing("kill", &files), missing("torn-write", &files)],
+            [None, None]
+        );
+    }
+}

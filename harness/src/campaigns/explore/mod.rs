@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `variation` | the settings, load and other faults that are drawn for a round |
 //! | `outcome` | from a checked round to its line, and to the episode that a violation is attributed to |
+//! | `triage` | which violations are known, and when the others are reduced |
 //! | `scenario` | the faults of a finding, the spec that repeats them, and their milder variants |
 //! | `reduce` | the runs that find the mildest of those that still fails |
 //! | `finding` | the bug report |
@@ -15,6 +16,7 @@ mod finding;
 mod outcome;
 mod reduce;
 mod scenario;
+mod triage;
 mod variation;
 
 pub(crate) use variation::{base_spec, default_spec};
@@ -54,6 +56,7 @@ pub(crate) struct Search<'a> {
     session: &'a Session,
     explorer: Arc<Explorer>,
     entries: Vec<Entry>,
+    unreduced: Vec<triage::Violation>,
     /// When the exploration would have begun if it had never been interrupted.
     began: Instant,
     /// The shortest time that a round has taken besides its load.
@@ -156,6 +159,7 @@ impl<'a> Search<'a> {
                 .unwrap_or(now),
             explorer: Arc::new(explorer),
             overhead: None,
+            unreduced: Vec::new(),
             store,
             header,
             binary,
@@ -177,7 +181,8 @@ impl<'a> Search<'a> {
                 || summary.rounds.last().is_some_and(|round| round.bypassed)
                 || self.session.interrupt().happened();
             if is_over {
-                return Ok(summary);
+                self.reduce_findings(true).await?;
+                return Ok(self.summary());
             }
             let seed = variation::round_seed(&self.header, summary.rounds.len());
             let began = Instant::now();
@@ -218,6 +223,7 @@ impl<'a> Search<'a> {
             self.session.environment(),
             seed,
             before.rounds.len(),
+            self.explorer.recovery_time(),
         )?;
         let usual = (ROUND_TIME * spec.stretch.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
@@ -270,11 +276,12 @@ impl<'a> Search<'a> {
         }
         if !is_invalid {
             self.append(Entry::Round(round))?;
-            return remove_data(judged.folder.path());
+            remove_data(judged.folder.path())?;
+            return self.reduce_findings(false).await;
         }
-        let episodes = Vec::from_iter(suspects.iter().map(|at| &log.episodes[*at]));
-        self.investigate(round, judged, &spec, &episodes, before)
-            .await
+        let episodes = suspects.iter().map(|at| log.episodes[*at].clone());
+        self.note_violation(round, &judged, spec, episodes.collect())?;
+        self.reduce_findings(false).await
     }
 
     /// Makes one run whose own progress is not shown.

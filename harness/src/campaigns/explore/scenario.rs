@@ -25,7 +25,7 @@ pub(super) struct Variant {
 }
 
 impl Scenario {
-    pub fn new(episodes: &[&Episode], filesystem: Option<Filesystem>) -> Self {
+    pub fn new(episodes: &[Episode], filesystem: Option<Filesystem>) -> Self {
         let steps = episodes.iter().flat_map(|episode| {
             episode.faults.iter().map(|fault| {
                 let hit = episode.hits.iter().find(|hit| hit.fault == fault.number);
@@ -244,4 +244,80 @@ impl Scenario {
 
 fn is_torn(fault: &PlannedFault) -> bool {
     fault.kind == Kind::PowerLoss && fault.variant.is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nemesis::Plan;
+    use serde_json::json;
+
+    /// A follower is left behind, loses power in its catch-up with torn writes, is killed once more, and is made the leader.
+    fn scenario() -> Scenario {
+        let when = |point: &str| json!({"file": point, "on": "same", "optional": true});
+        let hit = |fault: u32, action: &str, point: &str| json!({"fault": fault, "action": action, "site": {"phase": "catch-up", "role": "follower", "point": point}});
+        let faults = json!([
+            {"number": 7, "kind": "kill", "target": "follower", "start_ms": 9000, "duration_ms": 1500},
+            {"number": 8, "kind": "power-loss", "variant": "torn", "target": "matched", "start_ms": 10500, "duration_ms": 0,
+             "when": when("after write snap")},
+            {"number": 9, "kind": "kill", "target": "matched", "start_ms": 10500, "duration_ms": 0, "pause_ms": 900,
+             "when": when("after unlink log")},
+            {"number": 10, "kind": "transfer", "target": "leader", "peers": "same", "start_ms": 12000, "duration_ms": 0},
+        ]);
+        let hits = json!([
+            hit(8, "torn-write", "after write snap"),
+            hit(9, "kill", "after unlink log")
+        ]);
+        let mut episode = Episode::default();
+        episode.faults = serde_json::from_value(faults).unwrap();
+        episode.hits = serde_json::from_value(hits).unwrap();
+        Scenario::new(&[episode], Some(Filesystem::Posix))
+    }
+
+    #[test]
+    fn a_spec_repeats_the_faults_and_keeps_those_together_that_interrupt_each_other() {
+        let (spec, repetitions) = scenario().spec(&Spec::default(), Duration::from_secs(1), 2);
+        let starts = Vec::from_iter(spec.schedule.iter().map(|fault| fault.start_ms));
+        assert_eq!(starts, [2000, 3500, 3500, 4401, 5001, 6501, 6501, 7402]);
+        assert_eq!((repetitions, spec.time.0.as_secs()), (2, 9));
+        assert_eq!(
+            Spec::parse(&serde_yaml::to_string(&spec).unwrap(), "finding.yaml").unwrap(),
+            spec
+        );
+    }
+
+    #[test]
+    fn milder_variants_come_mildest_first() {
+        let conditions = scenario()
+            .milder()
+            .into_iter()
+            .map(|variant| variant.scenario.conditions());
+        assert_eq!(
+            Vec::from_iter(conditions),
+            ["kill", "lost-data", "torn-write", "ordered"]
+        );
+        assert_eq!(scenario().conditions(), "posix");
+        assert_eq!(
+            scenario().without_faults().scenario.conditions(),
+            "no-fault"
+        );
+    }
+
+    #[test]
+    fn every_variant_is_a_schedule_that_can_be_followed() {
+        let scenario = scenario();
+        let lengths = scenario
+            .shorter()
+            .into_iter()
+            .map(|variant| variant.scenario.steps.len());
+        assert_eq!(Vec::from_iter(lengths), [2, 3, 3]);
+        let variants = scenario.shorter().into_iter().chain(scenario.milder());
+        for variant in variants.chain([scenario.without_points().unwrap()]) {
+            let (spec, _) = variant
+                .scenario
+                .spec(&Spec::default(), Duration::from_secs(9), 3);
+            let checked = Plan::of(1, 3, spec.time.0, &spec.schedule).check();
+            assert!(checked.is_ok(), "{}: {checked:?}", variant.change);
+        }
+    }
 }

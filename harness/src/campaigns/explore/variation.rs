@@ -33,6 +33,8 @@ const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
 const MAX_ABSENCE_SECONDS: u64 = 3;
 const MAX_BACKGROUND_RATE: u64 = 2_000;
 const BACKGROUND_KEYS: u64 = 200;
+/// A server that recovers more slowly than this under load nearly always needs a snapshot.
+const SLOW_RECOVERY: Duration = Duration::from_secs(1);
 /// Interval between probes in rounds whose load pauses during recoveries. Probes write too.
 const QUIET_PROBE_INTERVAL: Span = Span(Duration::from_millis(120));
 /// A round is valid with this many operations, however its time was cut.
@@ -88,6 +90,7 @@ pub(super) fn draw(
     environment: &str,
     seed: u64,
     index: usize,
+    recovery_time: Duration,
 ) -> Result<Spec> {
     let check = |spec: &Spec| prepare::check_explorable(spec.clone(), binary.clone());
     let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
@@ -125,7 +128,8 @@ pub(super) fn draw(
         });
     }
     // Some bugs need writes during a recovery. Others are repaired by the snapshot that these make necessary.
-    if spec.nodes >= 3 && index % 2 == 0 {
+    let loaded_every = if recovery_time > SLOW_RECOVERY { 4 } else { 2 };
+    if spec.nodes >= 3 && index % loaded_every != 1 {
         let rule = LoadRule {
             servers: RECOVERING.into(),
             during: None,
@@ -190,4 +194,43 @@ fn low_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) ->
     interval
         .unit
         .text(wanted.clamp(interval.from, interval.to.max(interval.from)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interval_is_low_but_within_what_the_setting_allows() {
+        let value = |unit, from| {
+            let (key, to, never) = ("interval", 1_000_000, None);
+            low_value(
+                &IntervalSetting {
+                    key,
+                    unit,
+                    from,
+                    to,
+                    never,
+                },
+                200,
+                3,
+            )
+        };
+        assert_eq!(
+            [value(Unit::Entries, 1), value(Unit::Entries, 100)],
+            ["60", "100"]
+        );
+        assert_eq!(
+            [value(Unit::SecondsWithUnit, 1), value(Unit::Bytes, 1)],
+            ["1s", "24000"]
+        );
+    }
+
+    #[test]
+    fn a_setting_of_the_user_is_kept() {
+        let mut spec = Spec::default();
+        spec.set("interval=7").unwrap();
+        set_unless_given(&mut spec, "interval", "60".into());
+        assert_eq!(spec.system_settings()["interval"], "7");
+    }
 }

@@ -245,7 +245,7 @@ impl<'a> Monitor<'a> {
             server.progress.observe(now, measurement, &cluster);
             let progress = &server.progress;
             if progress.is_recovered {
-                (server.first_bad, server.stuck_for, server.may_have_halted) = (None, 0, false);
+                (server.first_bad, server.stuck_for) = (None, 0);
                 if progress.latest.responds && (has_advanced || !progress.is_behind()) {
                     server.last_good = now;
                 }

@@ -28,6 +28,7 @@ impl Round<'_, '_> {
     ) -> Result<Option<Victim>> {
         let run = self.run;
         let (mut next, mut interrupted, mut last) = (Some(window), Vec::new(), None);
+        let mut change = None;
         for injections in 1..=2 * MAX_ROUTINE_INJECTIONS {
             let Some(mut window) = next.take() else { break };
             let injected = self.inject_in(&mut window, in_force.take(), &mut interrupted, view);
@@ -40,11 +41,28 @@ impl Round<'_, '_> {
                 run.ctx.process(&reached.node),
             ));
             in_force = Some(injection);
-            if reached.action == Action::HoldLink && self.can_transfer {
-                self.change_sender(&reached).await?;
+            // The old leader would send its snapshot again, and so repair whatever the crash has damaged.
+            let is_receiver_down = window.phase == Phase::CatchUp
+                && reached.action.is_crash()
+                && reached.action != Action::PowerLossAll;
+            let is_published = (
+                reached.site.point.is_before(),
+                reached.site.point.operation(),
+            ) == (false, "rename");
+            let percent = if is_published { 80 } else { 20 };
+            let changes_sender = reached.action == Action::HoldLink
+                || is_receiver_down && self.stream.lock().below(100) < percent;
+            if changes_sender {
+                change = self.change_sender(&reached).await?;
+            } else {
+                next = self.next_window(&window, reached, injections);
             }
             run.wait(end, None).await?;
-            next = self.next_window(&window, reached, injections);
+        }
+        if let Some(change) = change {
+            run.announce_healing(&change).await?;
+            // A transfer is healed last, because it waits for the whole cluster.
+            interrupted.insert(0, change);
         }
         if let Some(injection) = in_force {
             run.announce_healing(&injection).await?;
@@ -139,7 +157,7 @@ impl Round<'_, '_> {
     ) -> PlannedFault {
         let role = window.nodes.iter().find(|(node, _)| *node == reached.node);
         let on = match role.map(|(_, role)| role) {
-            _ if follows_fault => Target::Same,
+            _ if follows_fault || window.is_on_victim => Target::Same,
             Some(Role::Leader) => Target::Leader,
             _ if window.is_degraded => Target::Others,
             Some(Role::Follower) => Target::Follower,
@@ -184,6 +202,9 @@ impl Round<'_, '_> {
         if fault.traits().ends_servers {
             self.run.unwatched.lock().extend(aim.nodes.iter().cloned());
         }
+        if reached.action.is_error() {
+            self.nodes_with_errors.lock().push(reached.node.clone());
+        }
         let started = self.run.start(fault, aim, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection counts as a try too, or it would be repeated without end.
@@ -200,17 +221,41 @@ impl Round<'_, '_> {
         Ok(Some((reached, injection, end)))
     }
 
-    /// Makes a third server lead while the old leader's transfer is held, so that a newer snapshot overtakes it.
-    async fn change_sender(&self, reached: &Reached) -> Result<()> {
-        let mut transfer = fault(Kind::Transfer, Target::Leader, 0);
-        transfer.details.peers = Some(Target::Others);
-        let transfer = self.schedule(transfer, false);
-        if let [.., hold, transfer] = &mut self.episode.lock().faults[..] {
-            transfer.start_ms = hold.start_ms + 1;
+    /// Has the leader replaced while the fault on its follower is in force: by a transfer, or else by a kill.
+    async fn change_sender(&self, reached: &Reached) -> Result<Option<Injection>> {
+        let view = View::without(self.run.ctx, std::slice::from_ref(&reached.node)).await;
+        let mut change = fault(
+            if self.can_transfer {
+                Kind::Transfer
+            } else {
+                Kind::Kill
+            },
+            Target::Leader,
+            0,
+        );
+        let mut named = change.clone();
+        if self.can_transfer {
+            let others = view
+                .nodes()
+                .into_iter()
+                .filter(|node| *node != reached.node);
+            (change.details.peers, named.details.peers) =
+                (Some(Target::Others), Some(Target::Nodes(others.collect())));
         }
-        *self.run.last_hit.lock() = vec![reached.node.clone()];
-        self.run
-            .run_group(&[transfer], View::take(self.run.ctx).await)
-            .await
+        let aim = crate::of(&named).aim(&named, &view, &mut self.stream.lock());
+        let Some(aim) = aim.ok().filter(|aim| !aim.nodes.contains(&reached.node)) else {
+            return Ok(None);
+        };
+        let change = self.schedule(change, false);
+        if let [.., first, change] = &mut self.episode.lock().faults[..] {
+            // A replay heals a fault only after those that start within it.
+            first.duration_ms = first.duration_ms.max(2);
+            change.start_ms = first.start_ms + 1;
+        }
+        if !self.can_transfer {
+            self.run.unwatched.lock().extend(aim.nodes.iter().cloned());
+        }
+        let started = self.run.start(&change, aim, || ()).await?;
+        Ok(started.map(|(injection, _)| injection))
     }
 }

@@ -27,6 +27,10 @@ pub(super) struct Window {
     pub only_rare: bool,
     /// Whether a member is out of the cluster, and its node is to be left alone.
     pub is_degraded: bool,
+    /// Whether its node is the one that the fault before it has hit.
+    pub is_on_victim: bool,
+    /// Present if this action is injected at whichever site comes first.
+    action: Option<Action>,
     end: End,
     /// Told when the sites are armed.
     armed: Option<oneshot::Sender<()>>,
@@ -56,6 +60,8 @@ impl Window {
             nodes,
             only_rare: false,
             is_degraded: false,
+            is_on_victim: false,
+            action: None,
             end,
             armed: None,
         }
@@ -72,6 +78,13 @@ impl Window {
         let mut window = Self::steady(view, None);
         window.nodes.retain(|(node, _)| node != removed);
         window.is_degraded = true;
+        window
+    }
+
+    pub fn power_loss(view: &View, node: &NodeId, is_on_victim: bool) -> Self {
+        let mut window = Self::steady(view, None);
+        window.nodes.retain(|(other, _)| other == node);
+        (window.action, window.is_on_victim) = (Some(Action::PowerLoss), is_on_victim);
         window
     }
 
@@ -132,7 +145,9 @@ impl Round<'_, '_> {
         let (choice, has_seen) = {
             let sites = &mut self.explorer.state().sites;
             let has_seen = sites.has_seen(phase);
-            if window.only_rare || !has_seen {
+            if let Some(action) = window.action {
+                (sites.everywhere(phase, action), has_seen)
+            } else if window.only_rare || !has_seen {
                 (Choice::only_rare(phase), has_seen)
             } else {
                 (

@@ -1,0 +1,185 @@
+//! Records violations, recognizes known ones, and decides when which of the others is reduced.
+//!
+//! A reduction takes several runs, and one bug can show at many points. While the search goes on, reductions therefore get only
+//! a share of the time. The first finding of a symptom in a phase has priority, and is reduced afterwards if it has to wait.
+
+use super::scenario::Scenario;
+use super::{Search, finding, outcome, reduce};
+use crate::exit::Result;
+use crate::run::judge::Judged;
+use crate::run_store::remove_data;
+use crate::spec::Spec;
+use nemesis::explore::Episode;
+use results::explore::{Entry, Finding, Round};
+use std::time::Duration;
+
+/// Maximum share of the time so far that reductions take: with that of a finding that resembles a reduced one, and of any.
+const MAX_SHARE: f64 = 0.15;
+const MAX_SHARE_FOR_NOVEL: f64 = 0.35;
+/// After the search, reductions begin for half of its time, and at least for this long.
+const MIN_OVERTIME: Duration = Duration::from_secs(120);
+/// A reduction usually has so many runs that fail, and takes this long for those that pass.
+const FAILING_RUNS: u32 = 2;
+const PASSING_TIME: Duration = Duration::from_secs(20);
+
+/// A finding that has not been reduced.
+pub(super) struct Violation {
+    pub finding: Finding,
+    pub round: Spec,
+    pub seed: u64,
+    pub symptoms: Vec<&'static str>,
+    /// The episodes that may have caused it, the most likely last.
+    pub suspects: Vec<Episode>,
+    expected_reduction: Duration,
+}
+
+impl Violation {
+    /// Returns whether it is the known finding again. If that is by a later injection of its episode, it adopts the site.
+    fn repeats(&mut self, known: &Finding) -> bool {
+        let point = known.site.as_ref().map(|site| site.point.clone());
+        let mut hits = self
+            .suspects
+            .last()
+            .into_iter()
+            .flat_map(|episode| &episode.hits);
+        if known.symptom == self.finding.symptom
+            && hits.any(|hit| Some(hit.site.point.to_string()) == point)
+        {
+            self.finding.site.clone_from(&known.site);
+        }
+        known.is_like(&self.finding)
+    }
+}
+
+impl Search<'_> {
+    /// Records an invalid round with its finding.
+    pub(super) fn note_violation(
+        &mut self,
+        round: Round,
+        judged: &Judged,
+        spec: Spec,
+        suspects: Vec<Episode>,
+    ) -> Result<()> {
+        let scenario = Scenario::new(
+            &suspects[suspects.len().saturating_sub(1)..],
+            spec.filesystem(),
+        );
+        let mut finding = finding::describe(&scenario, judged, false);
+        (finding.round, finding.run) = (round.run.clone(), round.run.clone());
+        finding.spec = self.keep_spec(&scenario, &spec, judged)?;
+        finding.found_after_s = self.began.elapsed().as_secs_f64();
+        let before_culprit = scenario
+            .steps
+            .first()
+            .map_or(0, |(fault, _)| fault.start_ms);
+        let to_fail = Duration::from_secs_f64(round.seconds)
+            .saturating_sub(Duration::from_millis(before_culprit));
+        let mut violation = Violation {
+            finding,
+            round: spec,
+            seed: round.seed,
+            symptoms: outcome::symptoms(&judged.results)
+                .into_iter()
+                .map(|(symptom, _)| symptom)
+                .collect(),
+            suspects,
+            expected_reduction: to_fail * FAILING_RUNS + PASSING_TIME,
+        };
+        let is_known = self.findings().iter().any(|known| violation.repeats(known));
+        let finding = &violation.finding;
+        self.session.progress().note(&format!(
+            "violation{} after {:.0} s{}: {}",
+            if is_known { " again" } else { "" },
+            finding.found_after_s,
+            finding
+                .steps
+                .first()
+                .map(|step| format!(" ({step})"))
+                .unwrap_or_default(),
+            finding.reason
+        ));
+        self.append(Entry::Finding(Box::new(finding.clone())))?;
+        self.append(Entry::Round(round))?;
+        self.unreduced
+            .extend(self.header.reduces.then_some(violation));
+        if is_known {
+            remove_data(judged.folder.path())?;
+        }
+        Ok(())
+    }
+
+    /// Reduces those of the waiting findings for which there is time.
+    pub(super) async fn reduce_findings(&mut self, is_search_over: bool) -> Result<()> {
+        while !self.session.interrupt().happened() {
+            let mut reduced = self.findings();
+            reduced.retain(|known| known.is_reproduced);
+            for mut violation in std::mem::take(&mut self.unreduced) {
+                if reduced.iter().any(|known| violation.repeats(known)) {
+                    self.append(Entry::Finding(Box::new(violation.finding)))?;
+                } else {
+                    self.unreduced.push(violation);
+                }
+            }
+            let class = |finding: &Finding| {
+                (
+                    finding.symptom.clone(),
+                    finding.site.as_ref().map(|site| site.phase.clone()),
+                )
+            };
+            let is_novel = |violation: &Violation| {
+                reduced
+                    .iter()
+                    .all(|known| class(known) != class(&violation.finding))
+            };
+            let waiting = self.unreduced.iter().enumerate();
+            let affordable = waiting.filter(|(_, violation)| {
+                self.has_time_for(violation, is_novel(violation), is_search_over)
+            });
+            let Some((next, _)) = affordable.min_by_key(|(_, violation)| !is_novel(violation))
+            else {
+                break;
+            };
+            let violation = self.unreduced.remove(next);
+            let finding = reduce::reduce(self, violation).await?;
+            self.append(Entry::Finding(Box::new(finding)))?;
+        }
+        Ok(())
+    }
+
+    fn has_time_for(&self, violation: &Violation, is_novel: bool, is_search_over: bool) -> bool {
+        let (elapsed, time) = (
+            self.began.elapsed(),
+            Duration::from_secs_f64(self.header.time_s),
+        );
+        if is_search_over {
+            let is_first = self
+                .summary()
+                .findings
+                .iter()
+                .all(|merged| merged.finding.attempts.is_empty());
+            return is_first || is_novel && elapsed < time + MIN_OVERTIME.max(time / 2);
+        }
+        let searching = Duration::from_secs_f64(
+            self.summary()
+                .rounds
+                .iter()
+                .map(|round| round.seconds)
+                .sum(),
+        );
+        let afterwards = elapsed + violation.expected_reduction;
+        let share = afterwards
+            .saturating_sub(searching)
+            .div_duration_f64(afterwards);
+        share
+            <= if is_novel {
+                MAX_SHARE_FOR_NOVEL
+            } else {
+                MAX_SHARE
+            }
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let merged = self.summary().findings.into_iter();
+        merged.map(|merged| merged.finding).collect()
+    }
+}

@@ -1,0 +1,155 @@
+//! `shakedown explore` on toy stores with and without mistakes, and on strata.
+
+use crate::disk::{INVALID, UNKNOWN, VALID};
+use crate::faults::can_have;
+use crate::runs::turn;
+use crate::systems::store;
+use crate::tools::has;
+use crate::workplace::Workplace;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+const USAGE: i32 = 254;
+
+/// A finished exploration.
+struct Explored {
+    place: Workplace,
+    summary: Value,
+}
+
+impl Explored {
+    /// Explores a toy store, or else strata, and checks the exit code. Returns `None` where there are no faulty disks.
+    fn new(toy: Option<&str>, flags: &str, verdict: i32) -> Option<Self> {
+        if toy.is_some() && !has(&["python3"]) || !can_have("power-loss") {
+            return None;
+        }
+        let (_turn, place) = (turn(), Workplace::new());
+        let system = toy.map_or("strata".into(), |toy| store(&format!("{toy}.yaml")));
+        let args = ["explore", "--json", "--seed", "1", "--system", &system];
+        let summary = run(
+            &place,
+            &Vec::from_iter(args.into_iter().chain(flags.split(' '))),
+            verdict,
+        );
+        Some(Self { place, summary })
+    }
+
+    fn directory(&self) -> PathBuf {
+        let mut explorations =
+            std::fs::read_dir(self.place.dir.path().join("runs/explore/explore")).unwrap();
+        explorations.next().unwrap().unwrap().path()
+    }
+
+    fn has_site(&self, phase: &str, point: &str) -> bool {
+        let mut sites = self.summary["sites"].as_array().unwrap().iter();
+        sites.any(|site| site["phase"] == phase && site["point"] == point)
+    }
+}
+
+fn run(place: &Workplace, args: &[&str], verdict: i32) -> Value {
+    let (code, stdout, stderr) = place.run(args);
+    assert_eq!(code, verdict, "{stdout}{stderr}");
+    serde_json::from_str(&stdout).unwrap()
+}
+
+#[test]
+fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
+    let Some(explored) = Explored::new(Some("checkpointer"), "--for 8s --filesystem posix", VALID)
+    else {
+        return;
+    };
+    assert!(explored.has_site("steady", "after rename MANIFEST.tmp -> MANIFEST"));
+    assert!(explored.has_site("recovery", "before sync-dir wal"));
+
+    let (_turn, directory) = (turn(), explored.directory());
+    let longer = format!(
+        "{}s",
+        explored.summary["seconds"].as_f64().unwrap() as u64 + 8
+    );
+    let args = [
+        "explore",
+        directory.to_str().unwrap(),
+        "--json",
+        "--for",
+        &longer,
+    ];
+    let resumed = run(&explored.place, &args, VALID);
+    assert_eq!(resumed["rounds"][0], explored.summary["rounds"][0]);
+    assert!(resumed["injections"].as_u64() > explored.summary["injections"].as_u64());
+}
+
+#[test]
+fn a_store_whose_writes_bypass_the_faulty_disk_is_unknown() {
+    let flags = "--for 60s --nodes 1 --rate 40 --prefill 0B --set fsync=never --set directory=.";
+    let Some(explored) = Explored::new(Some("journal"), flags, UNKNOWN) else {
+        return;
+    };
+    let reason = explored.summary["reason"].as_str().unwrap();
+    assert!(
+        reason.contains("Keep the store's data in {data}"),
+        "{reason}"
+    );
+    assert_eq!(explored.summary["rounds"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn what_cannot_be_explored_is_refused_with_the_reason() {
+    let place = Workplace::new();
+    place.write(
+        "spec.yaml",
+        "schedule: [{kind: kill, target: one, start_ms: 0, duration_ms: 1}]",
+    );
+    for (args, reason) in [
+        ("explore spec.yaml", "chooses its own faults"),
+        ("explore --system null", "no servers"),
+        ("explore --env loopback", "needs faulty disks"),
+        ("explore .", "no explore.json"),
+    ] {
+        let (code, _, stderr) = place.run(&Vec::from_iter(args.split(' ')));
+        assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");
+    }
+    assert!(!place.dir.path().join("runs").exists());
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_again() {
+    let flags = "--for 3m --fail-fast --set mistake=ack-before-sync";
+    let Some(explored) = Explored::new(Some("checkpointer"), flags, INVALID) else {
+        return;
+    };
+    let finding = &explored.summary["findings"][0];
+    let fields = ["symptom", "conditions", "is_reproduced"].map(|field| &finding[field]);
+    assert_eq!(
+        json!(fields),
+        json!(["wrong-data", "lost-data", true]),
+        "{finding}"
+    );
+    assert!(
+        finding["missing_sync"]
+            .as_str()
+            .unwrap()
+            .starts_with("fsync of `wal/"),
+        "{finding}"
+    );
+
+    let (_turn, spec) = (
+        turn(),
+        explored.directory().join(finding["spec"].as_str().unwrap()),
+    );
+    run(
+        &explored.place,
+        &["test", spec.to_str().unwrap(), "--json"],
+        INVALID,
+    );
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_strata_survives_crashes_in_every_phase() {
+    let Some(explored) = Explored::new(None, "--for 30s", VALID) else {
+        return;
+    };
+    assert_eq!(explored.summary["phases_not_seen"], json!([]));
+    assert!(explored.has_site("steady", "before sync log/*.seg"));
+}
