@@ -6,9 +6,8 @@ use crate::run::judge::Judged;
 use checker::history::faults::{FaultRecord, Step};
 use itertools::Itertools;
 use results::explore::Finding;
-use std::path::Path;
 
-/// Maximum number of files or operations that the sentence about a missing sync names.
+/// Maximum number of files that the sentence about a missing sync names.
 const MAX_NAMED: usize = 3;
 
 /// Returns what a run that failed shows of a scenario. `is_mildest`: the shorter and milder variants have passed, so its last
@@ -98,28 +97,29 @@ fn missing_sync(finding: &Finding) -> Option<String> {
             (None, None) => None,
         },
         "ordered" | "posix" => {
-            let operations = || {
+            // The newest operations may have been about to be synced, and a file that returns seldom does harm.
+            let lost = || {
                 finding
                     .lost_operations
                     .iter()
                     .map(|line| without_node(line))
             };
-            let directories = operations().filter_map(|operation| {
-                let directory = Path::new(operation.rsplit(' ').next()?)
-                    .parent()?
-                    .display()
-                    .to_string();
-                Some(if directory.is_empty() {
-                    ".".into()
-                } else {
-                    directory
-                })
-            });
-            Some(format!(
-                "fsync of the directory {} after {}",
-                named(directories)?,
-                named(operations())?
-            ))
+            let adds_name = |operation: &String| {
+                !operation.starts_with("unlink ") && !operation.starts_with("rmdir ")
+            };
+            let operation = lost().find(adds_name).or(lost().next())?;
+            let path = operation
+                .rsplit_once(" -> ")
+                .or(operation.split_once(' '))?
+                .1;
+            let directory = path
+                .rsplit_once('/')
+                .map_or(".", |(directory, _)| directory);
+            Some(if operation.starts_with("truncate ") {
+                format!("fsync of `{path}` after its truncation")
+            } else {
+                format!("fsync of the directory `{directory}` after `{operation}`")
+            })
         }
         _ => None,
     }
@@ -150,7 +150,13 @@ mod tests {
         let mut finding = Finding::default();
         finding.conditions = conditions.into();
         finding.unsynced_files = files.iter().map(|file| (*file).to_owned()).collect();
-        finding.lost_operations = vec!["n1: rename snap/7.tmp -> snap/7.db".into()];
+        finding.lost_operations = [
+            "n1: unlink log/1",
+            "n1: rename snap/7.tmp -> snap/7.db",
+            "n1: create log/2",
+        ]
+        .map(String::from)
+        .into();
         missing_sync(&finding)
     }
 

@@ -50,22 +50,20 @@ impl Scenario {
 
     /// Returns the name of the harshest conditions among its faults.
     pub fn conditions(&self) -> String {
-        let other = self
+        // The faults that prepare an injection or follow it do not count.
+        let injected = self
             .steps
             .iter()
-            .rfind(|(fault, _)| ![Kind::Kill, Kind::Transfer].contains(&fault.kind));
-        match (self.filesystem, other) {
+            .rfind(|(_, hit)| hit.is_some())
+            .or(self.steps.first());
+        match self.filesystem {
             _ if self.has(|fault| [Kind::DiskError, Kind::DiskFull].contains(&fault.kind)) => {
                 "io-error"
             }
-            (Some(level), _) if self.loses_power() => level.name(),
+            Some(level) if self.loses_power() => level.name(),
             _ if self.has(is_torn) => "torn-write",
             _ if self.loses_power() => "lost-data",
-            (_, Some((fault, _))) => fault.kind.name(),
-            _ => self
-                .steps
-                .first()
-                .map_or("no-fault", |(fault, _)| fault.kind.name()),
+            _ => injected.map_or("no-fault", |(fault, _)| fault.kind.name()),
         }
         .to_owned()
     }

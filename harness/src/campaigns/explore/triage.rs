@@ -87,15 +87,15 @@ impl Search<'_> {
         };
         let is_known = self.findings().iter().any(|known| violation.repeats(known));
         let finding = &violation.finding;
+        let at = finding.action.as_ref().zip(finding.site.as_ref());
+        let cause = at
+            .map(|(action, site)| format!("{action} at `{site}`"))
+            .or(finding.steps.first().cloned());
         self.session.progress().note(&format!(
             "violation{} after {:.0} s{}: {}",
             if is_known { " again" } else { "" },
             finding.found_after_s,
-            finding
-                .steps
-                .first()
-                .map(|step| format!(" ({step})"))
-                .unwrap_or_default(),
+            cause.map(|cause| format!(" ({cause})")).unwrap_or_default(),
             finding.reason
         ));
         self.append(Entry::Finding(Box::new(finding.clone())))?;

@@ -67,15 +67,33 @@ fn filesystem_verdict() {
     assert_verdict("rewrite", &spec.replacen('{', "{filesystem: posix, ", 1), 1);
 }
 
-/// Runs a toy store on the lab's machine, and checks the exit code.
+#[test]
+fn a_store_on_a_machine_is_explored() {
+    if has(&["python3"]) && can_have("power-loss") {
+        in_lab(1, "ssh::stores::exploration_verdict");
+    }
+}
+
+#[test]
+#[ignore = "played in a lab"]
+fn exploration_verdict() {
+    let spec = "{nodes: 1, rate: 100, clients: 4, prefill: 0B}";
+    assert_exit_code(&["explore", "--for", "8s"], "checkpointer", spec, 0);
+}
+
 fn assert_verdict(toy: &str, spec: &str, exit_code: i32) {
+    assert_exit_code(&["test"], toy, spec, exit_code);
+}
+
+/// Runs a command with a toy store on the lab's machine, and checks the exit code.
+fn assert_exit_code(args: &[&str], toy: &str, spec: &str, exit_code: i32) {
     let [system, program] = ["yaml", "py"].map(|extension| format!("{toy}.{extension}"));
     for file in [&system, &program] {
         std::fs::copy(store(file), lab().join(file)).unwrap();
     }
     std::fs::write(lab().join("spec.yaml"), spec).unwrap();
-    let mut command = shakedown_of(SHAKEDOWN.as_ref(), &["test", "--env", "ssh"]);
-    command.arg(lab().join("spec.yaml"));
+    let mut command = shakedown_of(SHAKEDOWN.as_ref(), args);
+    command.args(["--env", "ssh"]).arg(lab().join("spec.yaml"));
     let output = command
         .arg("--system")
         .arg(lab().join(system))

@@ -125,8 +125,9 @@ impl<'a> Commands<'a> {
 fn facts(summary: &Summary) -> Facts {
     let exploration = &summary.exploration;
     let mut injections = count(summary.injections as u64);
-    if summary.injections > 0 && summary.seconds > 0.0 {
-        let rate = summary.injections as f64 * 60.0 / summary.seconds;
+    let searching_s: f64 = summary.rounds.iter().map(|round| round.seconds).sum();
+    if summary.injections > 0 && searching_s > 0.0 {
+        let rate = summary.injections as f64 * 60.0 / searching_s;
         injections += &format!(" ({rate:.0} a minute)");
     }
     let points = format!(
