@@ -180,6 +180,11 @@ impl Disk {
         self.served.gate.arm(points, true);
     }
 
+    /// Lets each point that is armed next be passed this many times before it freezes the disk. [`Disk::act`] ends that.
+    pub fn skip(&self, passes: u64) {
+        self.served.gate.skip(passes);
+    }
+
     /// Returns how often the disk has passed each crash point since the last call, in the order of their first passes.
     pub fn drain_points(&self) -> Vec<(Point, u64)> {
         self.served.gate.with_trace(|trace| trace.drain_points())

@@ -88,7 +88,7 @@ impl PlannedFault {
             }
             _ if self.target.helper().is_some() => "cannot be used with a helper as the target",
             _ if *when != timeout_only => {
-                "can only be combined with `on`, `within_ms` and `optional`"
+                "can only be combined with `on`, `skip`, `within_ms` and `optional`"
             }
             _ if self.hits_operation()
                 && self.details.when_on().is_some()
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_crash_point_survives_serialization_and_is_not_an_unknown_field() {
-        let when = json!({"file": "after sync wal/*", "on": "follower", "within_ms": 5});
+        let when = json!({"file": "after sync wal/*", "on": "follower", "skip": 2, "within_ms": 5});
         let mut plan = plan("kill", when.clone());
         plan.check().unwrap();
         assert_eq!(plan.normalize(), [""; 0]);
@@ -218,7 +218,7 @@ mod tests {
             ("kill", json!({"file": file, "behind": 5}), "combined"),
             ("kill", json!({"file": file, "within_ms": 0}), "outside"),
             ("kill", json!({"file": file, "on": "n7"}), "no node `n7`"),
-            ("kill", json!({"on": "leader"}), "needs `when.file`"),
+            ("kill", json!({"on": "leader"}), "need `when.file`"),
         ] {
             let refusal = plan(kind, when).check().unwrap_err().to_string();
             assert!(refusal.contains(reason), "{refusal}");

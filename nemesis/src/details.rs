@@ -13,9 +13,10 @@ use testbed::NodeId;
 use testbed::disk::Point;
 use written::WrittenDetails;
 
-/// Keys of `when.file` and `when.on` in [`Details::unknown`].
+/// Keys of `when.file`, `when.on` and `when.skip` in [`Details::unknown`].
 const WHEN_FILE: &str = "when.file";
 const WHEN_ON: &str = "when.on";
+const WHEN_SKIP: &str = "when.skip";
 
 /// The optional fields of a [`PlannedFault`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +39,7 @@ pub struct Details {
     /// Of `maintenance`: its name in the description.
     pub task: Option<String>,
 
-    /// Fields that this struct lacks: `when.file`, `when.on`, and those that mean nothing, which the run reports.
+    /// Fields that this struct lacks: those of a crash point in `when`, and those that mean nothing, which the run reports.
     pub unknown: BTreeMap<String, Value>,
 }
 
@@ -55,6 +56,16 @@ impl Details {
         Target::deserialize(self.unknown.get(WHEN_ON)?).ok()
     }
 
+    /// Returns `when.skip`: how often a node passes the crash point before the fault hits there.
+    pub fn when_skip(&self) -> Option<u64> {
+        self.when.as_ref()?;
+        self.unknown.get(WHEN_SKIP)?.as_u64()
+    }
+
+    pub(crate) fn set_when_skip(&mut self, passes: u64) {
+        (self.unknown).extend((passes > 0).then(|| (WHEN_SKIP.into(), passes.into())));
+    }
+
     /// Makes the fault wait until one of the nodes `on` reaches the point. It is left out if none does in time.
     pub(crate) fn wait_for(&mut self, point: &Point, on: &Target, within: Duration) {
         self.when = Some(When {
@@ -68,8 +79,9 @@ impl Details {
 
     /// Returns the names of the fields that mean nothing.
     pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &String> {
-        let is_used =
-            |field: &str| [WHEN_FILE, WHEN_ON].contains(&field) && self.when_file().is_some();
+        let is_used = |field: &str| {
+            [WHEN_FILE, WHEN_ON, WHEN_SKIP].contains(&field) && self.when_file().is_some()
+        };
         self.unknown.keys().filter(move |field| !is_used(field))
     }
 }
@@ -111,8 +123,8 @@ impl PlannedFault {
                 let when = details.when.as_ref()?;
                 match details.when_file() {
                     Some(name) => self.why_not_at(name, when),
-                    None if details.when_on().is_some() => {
-                        Some("`when.on` needs `when.file`".into())
+                    None if details.when_on().is_some() || details.when_skip().is_some() => {
+                        Some("`when.on` and `when.skip` need `when.file`".into())
                     }
                     None => when.why_not(),
                 }

@@ -124,6 +124,10 @@ pub trait System: Send + Sync {
     fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
         Vec::new()
     }
+    /// Returns settings with small values that make rare file operations frequent, such as the size of a log segment.
+    fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
+        Vec::new()
+    }
     /// What operators do regularly to keep it in shape, such as compaction: the name of each task, and the time between two.
     fn upkeep(&self) -> Vec<(&'static str, Duration)> {
         Vec::new()

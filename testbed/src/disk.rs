@@ -59,6 +59,10 @@ pub trait Disk: Send + Sync {
     fn arm_all_except(&self, _points: &[Point]) -> Result<()> {
         Err(Error::Unsupported("this disk has no crash points".into()))
     }
+    /// Lets each point that is armed next be passed this many times before it freezes the disk. [`Disk::act`] ends that.
+    fn skip(&self, _passes: u64) -> Result<()> {
+        Err(Error::Unsupported("this disk has no crash points".into()))
+    }
     /// Returns how often the disk has passed each crash point since the last call, in the order of their first passes.
     fn drain_points(&self) -> Result<Vec<(Point, u64)>> {
         Ok(Vec::new())
@@ -194,6 +198,11 @@ impl Disk for faultfs::Disk {
 
     fn arm_all_except(&self, points: &[Point]) -> Result<()> {
         self.arm_all_except(points);
+        Ok(())
+    }
+
+    fn skip(&self, passes: u64) -> Result<()> {
+        self.skip(passes);
         Ok(())
     }
 

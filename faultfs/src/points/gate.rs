@@ -12,6 +12,7 @@ use crate::process::has_signal_pending;
 use nix::libc;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -76,9 +77,21 @@ struct State {
     listed: Vec<Point>,
     /// Whether the listed points are those that are not armed.
     arms_others: bool,
+    /// How often each armed point may be passed, and how often those that were reached have been.
+    skips: u64,
+    skipped: BTreeMap<Point, u64>,
     frozen: Option<Frozen>,
     /// A kill may stop a server's processes before it ends them, and waits until they have stopped.
     expects_crash: bool,
+}
+
+impl State {
+    /// Counts a pass of an armed point, and returns whether it is one of those that are let through.
+    fn skips(&mut self, point: Point) -> bool {
+        let passes = self.skipped.entry(point).or_default();
+        *passes += 1;
+        *passes <= self.skips
+    }
 }
 
 struct Frozen {
@@ -118,6 +131,11 @@ impl Gate {
         (state.listed, state.arms_others) = (listed.to_vec(), arms_others);
     }
 
+    /// Lets each armed point be passed this many times before it freezes the disk.
+    pub fn skip(&self, passes: u64) {
+        self.0.lock().skips = passes;
+    }
+
     /// Records one side of an operation, and returns whether it may pass. An operation without a name is not a point.
     pub fn pass(&self, side: Side, operation: Option<&Operation>) -> Result<(), Closed<'_>> {
         let mut state = self.0.lock();
@@ -125,7 +143,10 @@ impl Gate {
         if let Some(operation) = operation {
             state.trace.record(side, operation);
             let is_listed = (state.listed.iter()).any(|point| operation.is_at(side, point));
-            if is_listed != state.arms_others && state.frozen.is_none() {
+            if is_listed != state.arms_others
+                && state.frozen.is_none()
+                && !state.skips(operation.point(side))
+            {
                 let (gate, since) = (self.clone(), Instant::now());
                 state.frozen = Some(Frozen {
                     point: operation.point(side),
@@ -158,6 +179,7 @@ impl Gate {
     pub fn act(&self, action: PointAction) -> bool {
         let mut state = self.0.lock();
         (state.listed, state.arms_others) = (Vec::new(), false);
+        (state.skips, state.skipped) = (0, BTreeMap::new());
         state.expects_crash = action == PointAction::Crash;
         let Some(frozen) = (state.frozen).take_if(|_| action != PointAction::Crash) else {
             return false;

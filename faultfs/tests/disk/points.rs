@@ -183,3 +183,19 @@ fn a_disk_that_is_armed_with_all_but_the_known_points_freezes_at_a_new_one() {
     disk.act(PointAction::Resume);
     assert!(shell.wait().unwrap().success());
 }
+
+#[test]
+fn skipped_passes_of_a_point_are_let_through() {
+    let Some((folder, disk)) = disk(|_| {}) else {
+        return;
+    };
+    disk.skip(2);
+    arm(&disk, &["before create *"]);
+    let mut shell = script(
+        folder.path(),
+        r#"cd "$0" && : > 1 && : > 2 && : > 3 && : > 4"#,
+    );
+    assert_eq!(await_freeze(&disk).operation, "create 3");
+    disk.act(PointAction::Resume);
+    assert!(shell.wait().unwrap().success());
+}

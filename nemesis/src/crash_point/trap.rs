@@ -6,9 +6,10 @@ use crate::{Aim, Context, Result, disks};
 use futures::future::try_join_all;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use testbed::NodeId;
-use testbed::disk::{Point, PointAction};
+use testbed::disk::{Disk, Point, PointAction};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Number of points that are suggested when the armed one was not reached.
@@ -18,12 +19,18 @@ const SUGGESTIONS: usize = 5;
 pub(crate) struct Trap<'c> {
     ctx: &'c Context,
     armed: Vec<NodeId>,
+    /// How often a point is passed before it counts as reached.
+    pub skips: u64,
 }
 
 impl<'c> Trap<'c> {
     pub fn new(ctx: &'c Context) -> Self {
         let armed = Vec::new();
-        Self { ctx, armed }
+        Self {
+            ctx,
+            armed,
+            skips: 0,
+        }
     }
 
     /// Disarms all nodes but these. Their disks resume if they are frozen.
@@ -49,21 +56,30 @@ impl<'c> Trap<'c> {
 
     /// Arms these points on one more node.
     pub async fn arm(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
-        let disk = disks::of(self.ctx, node)?;
-        self.armed.push(node.clone());
+        let disk = self.add(node).await?;
         Ok(disks::order(&disk, move |disk| disk.arm(&points)).await??)
     }
 
     /// Arms all points but these on one more node.
     pub async fn arm_all_except(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
-        let disk = disks::of(self.ctx, node)?;
-        self.armed.push(node.clone());
+        let disk = self.add(node).await?;
         Ok(disks::order(&disk, move |disk| disk.arm_all_except(&points)).await??)
+    }
+
+    /// Notes that a node is about to be armed, and returns its disk.
+    async fn add(&mut self, node: &NodeId) -> Result<Arc<dyn Disk>> {
+        let (disk, skips) = (disks::of(self.ctx, node)?, self.skips);
+        self.armed.push(node.clone());
+        if skips > 0 {
+            disks::order(&disk, move |disk| disk.skip(skips)).await??;
+        }
+        Ok(disk)
     }
 
     /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and notes that in its aim.
     pub async fn close(&mut self, aim: &mut Aim, reached_by: &NodeId, point: &Point) -> Result<()> {
         let nodes = [&aim.nodes[..], std::slice::from_ref(reached_by)].concat();
+        self.skips = 0;
         self.arm_only(&nodes, point).await?;
         // An earlier fault may still be starting some of these servers.
         let started = || async { Servers::of(self.ctx, &nodes) };

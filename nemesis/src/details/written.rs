@@ -1,9 +1,9 @@
 //! The form in which schedules contain [`Details`].
 //!
-//! [`When`] cannot get new fields without breaking struct literals, so `when.file` and `when.on` are kept in
+//! [`When`] cannot get new fields without breaking struct literals, so those of a crash point are kept in
 //! [`Details::unknown`], under keys of their own. These types move them there and back.
 
-use super::{Details, WHEN_FILE, WHEN_ON};
+use super::{Details, WHEN_FILE, WHEN_ON, WHEN_SKIP};
 use crate::{Target, When};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -40,6 +40,8 @@ struct WrittenWhen {
     #[serde(skip_serializing_if = "Option::is_none")]
     on: Option<Target>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    skip: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     image_percent: Option<u64>,
@@ -64,6 +66,7 @@ impl From<WrittenDetails> for Details {
                 when.on
                     .map(|on| (WHEN_ON.to_owned(), serde_json::json!(on))),
             );
+            unknown.extend(when.skip.map(|skip| (WHEN_SKIP.to_owned(), skip.into())));
             When {
                 log: when.log,
                 image_percent: when.image_percent,
@@ -91,10 +94,11 @@ impl From<WrittenDetails> for Details {
 impl From<Details> for WrittenDetails {
     fn from(details: Details) -> Self {
         let file = details.when_file().map(str::to_owned);
-        let on = details.when_on();
+        let (on, skip) = (details.when_on(), details.when_skip());
         let when = details.when.map(|when| WrittenWhen {
             file,
             on,
+            skip,
             log: when.log,
             image_percent: when.image_percent,
             behind: when.behind,

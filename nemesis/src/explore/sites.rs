@@ -21,6 +21,8 @@ const FOREIGN: u32 = 4 * TRY;
 const MAX_SITES: usize = 400;
 /// How often the power is cut because files of one name are unsynced. Many such files, like pid files, do not matter.
 const MAX_LOSSES: u32 = 3;
+/// Maximum number of passes of a point that are let through.
+const MAX_SKIPS: u64 = 16;
 /// Bounds of the time for which the sites of the steady phase are awaited.
 const MIN_WAIT: Duration = Duration::from_millis(1_200);
 const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -40,6 +42,8 @@ pub(crate) struct Sites {
 #[derive(Default)]
 struct Known {
     passes: u64,
+    /// The most passes in one window.
+    max_passes: u64,
     /// How often it was awaited in vain.
     misses: u32,
     tries: BTreeMap<Action, u32>,
@@ -64,6 +68,8 @@ pub(crate) struct Choice {
     armed: Vec<Site>,
     /// The armed sites that are expected to come.
     awaited: Vec<Site>,
+    /// How often a point is passed before it is hit.
+    pub skips: u64,
 }
 
 impl Choice {
@@ -74,6 +80,7 @@ impl Choice {
             action: Action::Kill,
             armed: Vec::new(),
             awaited: Vec::new(),
+            skips: 0,
         }
     }
 
@@ -141,7 +148,9 @@ impl Sites {
                 room -= 1;
             }
             position = self.order.iter().position(|other| *other == site);
-            self.known.entry(site).or_default().passes += count;
+            let known = self.known.entry(site).or_default();
+            known.passes += count;
+            known.max_passes = known.max_passes.max(*count);
         }
     }
 
@@ -166,7 +175,12 @@ impl Sites {
     /// Records that none of the awaited sites came.
     pub fn note_miss(&mut self, choice: &Choice) {
         for site in &choice.awaited {
-            self.known.entry(site.clone()).or_default().misses += 1;
+            let known = self.known.entry(site.clone()).or_default();
+            if choice.skips == 0 {
+                known.misses += 1;
+            } else {
+                known.max_passes = known.max_passes.min(choice.skips);
+            }
         }
     }
 
@@ -209,12 +223,14 @@ impl Sites {
             .unwrap_or(0);
         let armed = costs.iter().filter(|(_, cost, _)| *cost <= threshold);
         let awaited = costs.iter().filter(|(.., expected)| *expected == threshold);
-        let choice = Choice {
+        let mut choice = Choice {
             phase,
             action,
+            skips: 0,
             armed: armed.map(|(site, ..)| (*site).clone()).collect(),
             awaited: awaited.map(|(site, ..)| (*site).clone()).collect(),
         };
+        choice.skips = self.skips(&choice);
         *self.draws.entry((phase, action)).or_default() += 1;
         choice
     }
@@ -296,6 +312,21 @@ impl Sites {
         };
         let tried = sites().filter(|(_, known)| !known.tries.is_empty());
         (tried.count(), sites().count())
+    }
+
+    /// A catch-up may pass one point in several steps, such as the start of the server and the install of the snapshot, or all
+    /// along a transfer. Successive tries take the first pass, the middle and the last. Steady work repeats itself anyway.
+    fn skips(&self, choice: &Choice) -> u64 {
+        let awaited = || choice.awaited.iter().map(|site| &self.known[site]);
+        let passes = awaited().map(|known| known.max_passes).min().unwrap_or(0);
+        let tries: u32 = awaited()
+            .map(|known| known.tries.values().sum())
+            .min()
+            .unwrap_or(0);
+        if choice.phase == Phase::Steady || passes < 2 {
+            return 0;
+        }
+        [0, passes / 2, passes - 1][tries as usize % 3].min(MAX_SKIPS)
     }
 
     fn cost(&self, site: &Site, action: Action) -> u32 {

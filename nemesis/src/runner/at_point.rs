@@ -27,6 +27,7 @@ impl Run<'_> {
     ) -> Result<Option<Aim>> {
         self.until(|| group.may_arm(place)).await;
         let mut trap = Trap::new(self.ctx);
+        trap.skips = group.faults[place].details.when_skip().unwrap_or(0);
         let result = self.await_point(group, place, &point, &mut trap).await;
         if !matches!(result, Ok(Some(_)))
             && let Err(error) = trap.keep_only(&[]).await

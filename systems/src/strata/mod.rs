@@ -197,6 +197,14 @@ impl System for Strata {
         vec![("load", vec!["first".into()])]
     }
 
+    fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
+        let segment = vec!["64KiB".into(), "256KiB".into()];
+        vec![
+            ("log.segment", segment),
+            ("transfer.chunk", vec!["16KiB".into()]),
+        ]
+    }
+
     fn settings(&self) -> Vec<SettingDoc> {
         settings::docs()
     }

@@ -55,6 +55,7 @@ enum Method {
     Points,
     Arm(Vec<Point>),
     ArmAllExcept(Vec<Point>),
+    Skip(u64),
     DrainPoints,
     UnsyncedFiles,
     Frozen,
@@ -137,6 +138,7 @@ impl AgentDisk {
             Method::Points => json!(disk.points()?),
             Method::Arm(points) => json!(disk.arm(&points)?),
             Method::ArmAllExcept(points) => json!(disk.arm_all_except(&points)?),
+            Method::Skip(passes) => json!(disk.skip(passes)?),
             Method::DrainPoints => json!(disk.drain_points()?),
             Method::UnsyncedFiles => json!(disk.unsynced_files()?),
             Method::Frozen => json!(disk.frozen()?),
@@ -306,6 +308,10 @@ impl Disk for RemoteDisk {
 
     fn arm_all_except(&self, points: &[Point]) -> Result<()> {
         self.call(Method::ArmAllExcept(points.to_vec()))
+    }
+
+    fn skip(&self, passes: u64) -> Result<()> {
+        self.call(Method::Skip(passes))
     }
 
     fn drain_points(&self) -> Result<Vec<(Point, u64)>> {

@@ -225,7 +225,18 @@ impl Scenario {
                 (Some(hit), _) if hit.action == Action::Kill && fault.target == Target::All => {
                     format!("kill of all nodes at `{}`", hit.site)
                 }
-                (Some(hit), _) => format!("{} at `{}`", hit.action, hit.site),
+                (Some(hit), _) => {
+                    let pass = fault
+                        .details
+                        .when_skip()
+                        .map(|skip| format!(", pass {}", skip + 1));
+                    format!(
+                        "{} at `{}`{}",
+                        hit.action,
+                        hit.site,
+                        pass.unwrap_or_default()
+                    )
+                }
                 (None, Some(heir)) if fault.kind == Kind::Transfer => {
                     format!("leadership transfer to `{heir}`")
                 }

@@ -147,8 +147,13 @@ pub(super) fn draw(
             set_unless_given(&mut spec, interval.key, low_value(interval, writes, tenths));
         }
     }
-    for (key, values) in system.recovery_settings() {
-        if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) == 0) {
+    let sometimes = system
+        .recovery_settings()
+        .into_iter()
+        .map(|setting| (setting, 1));
+    let mostly = system.small_sizes().into_iter().map(|setting| (setting, 2));
+    for ((key, values), thirds) in sometimes.chain(mostly) {
+        if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) < thirds) {
             set_unless_given(&mut spec, key, value.clone());
         }
     }

@@ -133,3 +133,20 @@ fn unmaskable_names_cannot_add_sites_without_end() {
         Some(vec![])
     );
 }
+
+#[test]
+fn a_point_that_a_catch_up_passes_several_times_is_hit_at_its_start_middle_and_end() {
+    let (mut sites, stream) = (observed(), &mut Stream::derive(1, "test"));
+    let (phase, role, passed) = (
+        Phase::CatchUp,
+        Role::Follower,
+        passes(&["after write part"]),
+    );
+    sites.observe(phase, role, &passed);
+    let skips = [(); 3].map(|()| {
+        let choice = sites.choose(phase, &[role], &[Action::Kill], stream);
+        sites.note_try(&sites.site(phase, role, &passed[0].0), Action::Kill);
+        choice.skips
+    });
+    assert_eq!(skips, [0, 2, 4]);
+}

@@ -124,7 +124,8 @@ impl Round<'_, '_> {
                 let Some(reached) = self.watch(window, &choice?, &trap, is_healed).await? else {
                     return Ok(None);
                 };
-                let fault = self.plan_at(&reached, window, follows_fault, began.elapsed());
+                let mut fault = self.plan_at(&reached, window, follows_fault, began.elapsed());
+                fault.details.set_when_skip(trap.skips);
                 let aim = self.aim_at(&fault, &reached, view, &mut trap).await?;
                 Ok::<_, Error>(Some((reached, fault, aim)))
             };

@@ -161,6 +161,7 @@ impl Round<'_, '_> {
         for (node, _) in &window.nodes {
             self.drain_points(node).await?;
         }
+        trap.skips = choice.skips;
         for (node, role) in window.nodes.iter().filter(|_| has_seen) {
             let (listed, unarmed) = {
                 let sites = &self.explorer.state().sites;
