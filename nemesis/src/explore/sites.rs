@@ -115,7 +115,12 @@ impl Sites {
 
     /// Returns whether this search has seen the phase. Until then it is only observed, so that its whole sequence is learned.
     pub fn has_seen(&self, phase: Phase) -> bool {
-        self.in_phase(phase).any(|(_, known)| known.passes > 0)
+        self.passes(phase) > 0
+    }
+
+    /// Returns how often the sites of a phase have been passed.
+    pub fn passes(&self, phase: Phase) -> u64 {
+        self.in_phase(phase).map(|(_, known)| known.passes).sum()
     }
 
     /// Returns the site of a point that is passed in this phase. A point that merely coincides with the phase belongs to the
@@ -349,7 +354,7 @@ impl Sites {
         let point = &site.point;
         // These actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
         let is_unpromising = match action {
-            Action::PowerLossAll => (point.is_before(), point.operation()) != (true, "sync"),
+            Action::PowerLossAll => !self.is_frequent_sync(site),
             _ => action.hits_transfer() && self.is_known_in(Phase::Steady, point),
         };
         let of_tries = match rank(point, action) {
@@ -363,6 +368,16 @@ impl Sites {
             + TRY * u32::from(is_unpromising)
             + 3 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
             + FOREIGN * u32::from(!(self.is_own)(site))
+    }
+
+    /// Returns whether a site lies before one of the most frequent syncs of its phase, which are those of the log.
+    fn is_frequent_sync(&self, site: &Site) -> bool {
+        let is_sync =
+            |site: &Site| (site.point.is_before(), site.point.operation()) == (true, "sync");
+        let mut syncs = self
+            .in_phase(site.phase)
+            .filter(|(other, _)| other.role == site.role && is_sync(other));
+        is_sync(site) && syncs.all(|(_, other)| other.passes <= 2 * self.known[site].passes)
     }
 
     fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &Known)> {

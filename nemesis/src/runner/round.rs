@@ -278,6 +278,10 @@ impl<'r, 'a> Round<'r, 'a> {
     /// Waits until the observer has verified the servers, and returns whether it has.
     async fn verify(&self) -> Result<bool> {
         let (run, began) = (self.run, Instant::now());
+        // Nothing is verified while a member is missing.
+        if (run.unhealed.lock().iter()).any(|left| left.fault.kind == Kind::Members) {
+            return Ok(false);
+        }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
         loop {
             let is_verified = run.observer.lock().has_verified();

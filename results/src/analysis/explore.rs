@@ -62,8 +62,13 @@ impl Summary {
                 Entry::Sites { sites: known } => add_sites(&mut sites, known),
                 Entry::Round(round) => rounds.push(round.clone()),
                 Entry::Finding(finding) => {
-                    findings.retain(|earlier| earlier.round != finding.round);
-                    findings.push((**finding).clone());
+                    match findings
+                        .iter_mut()
+                        .find(|earlier| earlier.round == finding.round)
+                    {
+                        Some(earlier) => earlier.clone_from(finding),
+                        None => findings.push((**finding).clone()),
+                    }
                 }
                 Entry::Other => {}
             }

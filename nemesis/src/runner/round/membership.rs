@@ -5,6 +5,7 @@ use super::window::Window;
 use super::{Round, Victim};
 use crate::explore::fault;
 use crate::members::Change;
+use crate::runner::RETRY_LIMIT;
 use crate::{Kind, Result, Target, View};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,7 +32,9 @@ impl Round<'_, '_> {
             removal.duration_ms = began.elapsed().as_millis() as u64;
         }
         run.announce_healing(&injection).await?;
-        if let Some((left, error)) = run.heal(injection, None).await? {
+        // If the crashed server has not returned, there is no majority that could add the member.
+        let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_LIMIT);
+        if let Some((left, error)) = run.heal(injection, limit).await? {
             run.leave_unhealed(left, &error).await?;
         }
         Ok(victim)

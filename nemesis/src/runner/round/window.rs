@@ -202,6 +202,7 @@ impl Round<'_, '_> {
             Some(disk) => disks::order(&disk?, |disk| disk.frozen()).await??,
             None => None,
         };
+        let passes_before = self.explorer.state().sites.passes(window.phase);
         self.record_passes(window.phase, &window.nodes).await;
         let sites = &mut self.explorer.state().sites;
         if window.phase == Phase::Steady {
@@ -212,7 +213,10 @@ impl Round<'_, '_> {
             .iter()
             .find(|(node, _)| Some(node) == frozen.as_ref());
         let Some(((node, role), freeze)) = node.zip(freeze) else {
-            sites.note_miss(choice);
+            // A task without file operations of its own says nothing about the sites of the other tasks.
+            if window.phase != Phase::Maintenance || sites.passes(window.phase) > passes_before {
+                sites.note_miss(choice);
+            }
             return Ok(None);
         };
         let site = sites.site(window.phase, *role, &freeze.point);

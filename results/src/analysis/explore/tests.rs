@@ -133,3 +133,25 @@ fn lines_of_a_later_release_are_ignored() {
         Summary::new(&header(), &[])
     );
 }
+
+#[test]
+fn a_finding_that_is_reduced_later_keeps_its_place_and_its_time() {
+    let found = |round, found_after_s, is_reproduced| {
+        Entry::Finding(Box::new(Finding {
+            found_after_s,
+            is_reproduced,
+            ..finding(round, "after sync log")
+        }))
+    };
+    let entries = [
+        found("1", 10.0, false),
+        found("2", 50.0, false),
+        found("1", 10.0, true),
+    ];
+    let merged = &Summary::new(&header(), &entries).findings[0];
+    assert_eq!(
+        (merged.finding.found_after_s, merged.finding.is_reproduced),
+        (10.0, true)
+    );
+    assert_eq!(merged.also_in, ["2"]);
+}
