@@ -201,12 +201,12 @@ fn a_night_continues_the_coverage_of_the_night_before() {
 
 #[test]
 fn a_finding_is_packed_as_evidence_and_fails_its_night() {
-    let Some(place) = with_suite("ack-before-sync") else {
+    let Some(place) = with_suite("index-apart") else {
         return;
     };
     let (_turn, root) = (turn(), place.dir.path());
     let system = store("checkpointer.yaml");
-    let flags = "--set mistake=ack-before-sync --seed 1 --for 40s --fail-fast --no-reduce";
+    let flags = "--set mistake=index-apart --seed 1 --for 3m --fail-fast --no-reduce";
     let mut args = vec!["explore", "--system", &system];
     args.extend(flags.split(' '));
     run(&place, &args, 1);

@@ -114,7 +114,7 @@ fn what_cannot_be_explored_is_refused_with_the_reason() {
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_again() {
-    let flags = "--for 3m --fail-fast --set mistake=ack-before-sync";
+    let flags = "--for 3m --fail-fast --filesystem posix --set mistake=segment-dir-not-synced";
     let Some(explored) = Explored::new(Some("checkpointer"), flags, INVALID) else {
         return;
     };
@@ -122,14 +122,14 @@ fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_ag
     let fields = ["symptom", "conditions", "is_reproduced"].map(|field| &finding[field]);
     assert_eq!(
         json!(fields),
-        json!(["wrong-data", "lost-data", true]),
+        json!(["wrong-data", "posix", true]),
         "{finding}"
     );
     assert!(
         finding["missing_sync"]
             .as_str()
             .unwrap()
-            .starts_with("fsync of `wal/"),
+            .starts_with("fsync of the directory `wal`"),
         "{finding}"
     );
 

@@ -6,7 +6,7 @@
 //! one is hit at its first appearance.
 
 use super::{Action, Phase, Role, Site};
-use crate::Stream;
+use crate::{Kind, Stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use testbed::disk::Point;
@@ -15,6 +15,8 @@ use testbed::disk::Point;
 const TRY: u32 = 8;
 /// How often the most promising sites are tried again before the least promising are tried at all.
 const EARLY_REPEATS: u32 = 2;
+/// The same for a power loss before the sync of the log.
+const APPEND_REPEATS: u32 = 6;
 /// Cost of a site that another machine tries first.
 const FOREIGN: u32 = 4 * TRY;
 /// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
@@ -357,7 +359,15 @@ impl Sites {
             Action::PowerLossAll => !self.is_frequent_sync(site),
             _ => action.hits_transfer() && self.is_known_in(Phase::Steady, point),
         };
+        // Only some appends are checked, and only some span a sector, so losing the end of the log takes many tries.
+        let loses_appends = match action {
+            Action::PowerLoss => site.phase == Phase::Steady && site.role == Role::Server,
+            _ => action.kind() == Kind::PowerLoss,
+        };
         let of_tries = match rank(point, action) {
+            _ if loses_appends && self.is_frequent_sync(site) => {
+                (tries(site) / 2).max(TRY * tries(site).saturating_sub(APPEND_REPEATS))
+            }
             // Whether a crash does damage, and whether that is seen, also depends on the state and the settings.
             0 if action.is_crash() => {
                 (2 * tries(site)).max(TRY * tries(site).saturating_sub(EARLY_REPEATS))
