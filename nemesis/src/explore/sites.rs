@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use testbed::disk::Point;
 
-/// Cost of one try. The preferences among equally tried sites add up to less.
+/// Cost of one try of an ordinary site. The preferences among equally tried sites add up to less.
 const TRY: u32 = 8;
 /// How often the most promising sites are tried again before the least promising are tried at all.
 const EARLY_REPEATS: u32 = 2;

@@ -189,12 +189,12 @@ pub struct Finding {
     pub symptom: String,
     /// The verdict's reason in `run`.
     pub reason: String,
-    /// The last injection before the violation; absent if that followed some other fault.
+    /// The last injection that is needed, or before a reduction the first of its episode. Absent if it had none.
     pub site: Option<Site>,
     pub action: Option<String>,
     /// The faults that lead to it, a line each.
     pub steps: Vec<String>,
-    /// Whether these faults failed again on a fresh cluster. If not, `spec` repeats the whole round.
+    /// Whether these faults failed again on a fresh cluster. If that was tried in vain, `spec` repeats the whole round.
     pub is_reproduced: bool,
     /// False if the same faults fail at any moment; absent if that was not tried.
     pub needs_point: Option<bool>,

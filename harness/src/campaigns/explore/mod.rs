@@ -188,7 +188,7 @@ impl<'a> Search<'a> {
             let began = Instant::now();
             match self.round(seed, left, &summary).await {
                 Ok(()) => drop(unmade.is_too_much(true)),
-                // A store that cannot be deployed at all is the user's to mend.
+                // A store that cannot be deployed at all is a usage error, not bad luck.
                 Err(failure) if summary.injections == 0 || unmade.is_too_much(false) => {
                     return Err(failure);
                 }
