@@ -3,8 +3,9 @@
 //! for the same reasons as a run, and then of the place itself.
 
 use crate::definition::Need;
+use crate::members::Change;
 use crate::{Error, Kind, PlannedFault, Result};
-use systems::{Admin, Servers, System};
+use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
 
 /// What matters to faults of the place where they are to happen.
@@ -96,11 +97,22 @@ pub fn check_at(kinds: &[Kind], place: &Surroundings, system: &dyn System) -> Re
 /// An error if a fault of a schedule asks for more of the system than its kind does, and can't have it.
 pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()> {
     let (name, tasks) = (system.name(), system.maintenance());
+    let loses_data = system
+        .admin()
+        .is_some_and(|admin| admin.removed_member() == RemovedMember::LosesData);
     for (number, fault) in (1..).zip(faults) {
         let tears = fault.kind == Kind::PowerLoss && fault.variant.is_some();
         let why = match &fault.details.task {
             Some(task) if !tasks.contains(&task.as_str()) => {
                 format!("{name} has no task `{task}` (known: {})", tasks.join(", "))
+            }
+            _ if fault.kind == Kind::Members
+                && fault.way() != Some(Change::Replace)
+                && loses_data =>
+            {
+                format!(
+                    "a removed server of {name} cannot return with its data (`members.keeps-data`); write `variant: replace`"
+                )
             }
             _ if tears && system.guarantees().kill_loses_unsynced => {
                 format!("{name} is set to lose all that it has not synced, so nothing can be torn")
@@ -132,6 +144,7 @@ fn why_not(kind: Kind, place: &Surroundings, system: &dyn System) -> Option<Stri
 
 fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<String> {
     let (env, name) = (&place.name, system.name());
+    let is_netns = environments::by_name(env).is_none_or(|known| known.name == "netns");
     let (there, otherwise) = match need {
         Need::Links if env == "loopback" && system.shares_addresses() => (
             false,
@@ -145,7 +158,7 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         ),
         Need::ShapedLinks => return place.no_shapes.clone(),
         Need::HeldLinks => (
-            environments::by_name(env).is_none_or(|known| known.name == "netns"),
+            is_netns,
             format!("links of environment {env} can't hold packets back; those of netns can"),
         ),
         Need::Maintenance => (
@@ -173,9 +186,27 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
                 "nodes of environment {env} are no machines of their own; those of ssh and vagrant are"
             ),
         ),
-        Need::CompactedLog => return missing_log_status(system),
+        Need::CompactedLog => return missing_snapshot_proof(system, is_netns),
+        Need::Rejoin => (
+            system.servers().is_some_and(Servers::rejoins_empty) || system.admin().is_some_and(Admin::changes_members),
+            format!(
+                "the description of {name} does not say how a server without data returns; add the section `wipe` or \
+                 `members` (docs/membership.md)"
+            ),
+        ),
+        Need::LateJoin if name == systems::strata::NAME => (
+            false,
+            "strata forms with all of its nodes; `members` with the variant `replace` adds an empty server".into(),
+        ),
+        Need::LateJoin => (
+            system.servers().is_some_and(Servers::can_join_late),
+            format!(
+                "the description of {name} does not say how a server joins; add the section `members` or `wipe` \
+                 (docs/membership.md)"
+            ),
+        ),
         Need::Admin => (
-            system.admin().is_some(),
+            system.admin().is_some_and(Admin::transfers_leadership),
             format!(
                 "system {name} has no request that transfers leadership; add `server.transfer` to its description \
                  (docs/your-store.md)"
@@ -184,8 +215,8 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         Need::Members => (
             system.admin().is_some_and(Admin::changes_members),
             format!(
-                "shakedown cannot add or remove members of {name}, and a description cannot express that; leave this \
-                 fault out, or write an adapter (docs/extending.md)"
+                "the description of {name} does not say how servers are removed and added; add the section `members` \
+                 (docs/membership.md)"
             ),
         ),
         Need::UnsyncedLoss => (
@@ -216,9 +247,10 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
             "name the other release with --upgrade-to".into(),
         ),
         Need::Archive => (
-            system.archive().is_some(),
+            system.archive().is_some() || system.backups().is_some(),
             format!(
-                "system {name} keeps no archive that it could come back from; only strata does"
+                "the description of {name} does not say how it is backed up and restored; add the section `backup` \
+                 (docs/backups.md)"
             ),
         ),
         Need::ArchiveDisk => match system.archive() {
@@ -239,24 +271,32 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
     (!there).then_some(otherwise)
 }
 
-/// Explains which status fields `lag` needs and the system does not report.
-fn missing_log_status(system: &dyn System) -> Option<String> {
-    let (name, monitor) = (system.name(), system.monitor());
-    if monitor.is_some_and(|monitor| monitor.tells_log_start()) {
+/// Explains what `lag` needs to prove a snapshot transfer, if the system offers nothing for that.
+fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<String> {
+    if crate::lag::can_prove(system, counts_bytes) {
         return None;
     }
-    let fields = monitor.map(|monitor| monitor.missing_log_fields());
-    Some(match fields.filter(|fields| !fields.is_empty()) {
-        Some(fields) => format!(
-            "the status of {name} has no `{}`; add {} under `server.status.tells` (docs/your-store.md)",
-            fields.join("`, `"),
-            if fields.len() == 1 { "it" } else { "them" }
-        ),
-        None => format!(
+    let name = system.name();
+    if system
+        .monitor()
+        .is_none_or(|monitor| monitor.missing_log_fields().is_empty())
+    {
+        return Some(format!(
             "system {name} does not report where its log begins; its adapter needs a monitor that does \
              (docs/extending.md)"
-        ),
-    })
+        ));
+    }
+    let by_switch = if crate::lag::can_prove(system, true) {
+        ", or use --env netns, whose switch can prove it"
+    } else if system.shares_folder() {
+        ""
+    } else {
+        ", or the operation `write` and `own.read`, with which the switch of netns can prove it"
+    };
+    Some(format!(
+        "nothing would prove that a follower of {name} has received a snapshot; add a log line under `snapshots.installed`, \
+         or `images-received` under `server.status.tells`{by_switch} (docs/membership.md)"
+    ))
 }
 
 #[cfg(test)]
@@ -329,8 +369,8 @@ mod tests {
         cluster.break_with(Fault::FixedMembers);
         assert_eq!(
             refusal(&[Kind::Transfer, Kind::Members], &cluster),
-            "fault `members` can't be had: shakedown cannot add or remove members of fake, and a description cannot \
-             express that; leave this fault out, or write an adapter (docs/extending.md)"
+            "fault `members` can't be had: the description of fake does not say how servers are removed and added; add \
+             the section `members` (docs/membership.md)"
         );
         cluster.break_with(Fault::NoAdmin);
         assert_eq!(
@@ -358,7 +398,8 @@ mod tests {
         cluster.break_with(Fault::NoArchive);
         assert_eq!(
             refusal(&[Kind::LoseEverything], &cluster),
-            "fault `lose-everything` can't be had: system fake keeps no archive that it could come back from; only strata does"
+            "fault `lose-everything` can't be had: the description of fake does not say how it is backed up and restored; \
+             add the section `backup` (docs/backups.md)"
         );
     }
 

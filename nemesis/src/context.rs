@@ -3,7 +3,7 @@
 use crate::{Impairments, ProcessJournal, Result};
 use std::sync::Arc;
 use std::time::Duration;
-use systems::{Admin, Archive, ServerStatus, Servers, System};
+use systems::{Admin, Archive, Backups, ServerStatus, Servers, System};
 use testbed::{Environment, Node, NodeId, Process, ProcessState};
 use tokio::time::Instant;
 
@@ -79,6 +79,10 @@ impl Context {
 
     pub fn archive(&self) -> Result<&dyn Archive> {
         self.has(self.system.archive(), "keeps no archive")
+    }
+
+    pub(crate) fn backups(&self) -> Result<&dyn Backups> {
+        self.has(self.system.backups(), "cannot be backed up")
     }
 
     /// What the server of a node says of itself.

@@ -41,7 +41,7 @@ pub enum Need {
     OwnClocks,
     /// Clients that stamp their writes with the time that they are told.
     ClientClocks,
-    /// A log that is compacted, and a system that says how far it goes back.
+    /// A log that is compacted, and a way to prove that a follower has received a snapshot.
     CompactedLog,
     /// A system whose leader can be told to hand over.
     Admin,
@@ -51,12 +51,16 @@ pub enum Need {
     UnsyncedLoss,
     /// Disks on which things can go wrong.
     Disks,
-    /// A system that keeps an archive outside of its servers.
+    /// A system that keeps an archive outside of its servers, or that can be backed up.
     Archive,
     /// One that keeps it on a disk on which things can go wrong.
     ArchiveDisk,
     /// A second release of the server program.
     Release,
+    /// A way back into the cluster for a server without data.
+    Rejoin,
+    /// A cluster that can form without one of its nodes.
+    LateJoin,
 }
 
 /// How often a kind comes in a plan.

@@ -147,6 +147,27 @@ pub(crate) async fn persist_wipe(ctx: &Context, node: &NodeId) -> Result<()> {
     Ok(())
 }
 
+/// Makes durable what an operator has put on a node. A power loss that took it would not be the store's fault.
+pub(crate) async fn persist_setup(ctx: &Context, node: &NodeId) -> Result<()> {
+    if let Some(disk) = ctx.node(node)?.disk() {
+        order(&disk, |disk| disk.finish_setup()).await??;
+    }
+    persist_wipe(ctx, node).await
+}
+
+/// Fails if a node's data directory has any data.
+pub(crate) async fn check_empty(ctx: &Context, id: &NodeId) -> Result<()> {
+    let node = ctx.node(id)?;
+    match node
+        .bytes(&systems::data_folder(node.as_ref()))
+        .await
+        .unwrap_or(0)
+    {
+        0 => Ok(()),
+        left => Err(Error::NoEffect(format!("{id} still has {left} bytes"))),
+    }
+}
+
 /// Disarms the crash points of a node's disk, and applies the action if it is frozen.
 pub(crate) async fn act(ctx: &Context, node: &NodeId, action: PointAction) -> Result<()> {
     Ok(order(&of(ctx, node)?, move |disk| disk.act(action)).await??)

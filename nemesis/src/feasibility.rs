@@ -66,6 +66,13 @@ impl Plan {
             .or_else(|| no_such_node(fault.details.led_by.as_ref()?, self.nodes))
             .or_else(|| fault.wrong_detail())
             .or_else(|| refers_to_nothing(fault))
+            .or_else(|| {
+                let last = Target::Node(NodeId::numbered(self.nodes));
+                let fits = (fault.number, fault.start_ms, &fault.target) == (1, 0, &last) && fault.details.when.is_none();
+                (fault.kind == Kind::Join && !fits).then(|| {
+                    format!("the cluster forms without its last node, so it must be the first fault, with `target: {last}` and `start_ms: 0`")
+                })
+            })
             .or_else(|| hits_others(fault))
             .or_else(|| {
                 let idle = !fault.settings.is_empty() && !fault.traits().ends_servers;
@@ -102,7 +109,7 @@ fn hit(fault: &PlannedFault) -> Target {
         (Kind::LoseEverything | Kind::Archive | Kind::Maintenance, _)
         | (_, Some(Shape::MajorityRing)) => Target::All,
         (Kind::Transfer, _) => Target::Leader,
-        (Kind::Lag | Kind::Members, _) | (_, Some(Shape::Bridge | Shape::OneWay))
+        (Kind::Lag | Kind::Members | Kind::Wipe, _) | (_, Some(Shape::Bridge | Shape::OneWay))
             if !fault.target.is_particular()
                 || matches!(fault.target, Target::Nodes(_) | Target::Others) =>
         {

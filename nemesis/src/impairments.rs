@@ -25,6 +25,8 @@ pub struct Impairments {
     changing: tokio::sync::Mutex<()>,
     /// The counterpart for disks, which a power loss and a disk fault may share.
     pub(crate) disks: DiskHolds,
+    /// How much filler has left a follower behind, so that the next `lag` need not find that out again.
+    pub(crate) lag_filler_bytes: std::sync::atomic::AtomicU64,
 }
 
 struct Entry {

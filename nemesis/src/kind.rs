@@ -50,6 +50,8 @@ kinds! {
     DiskHang in disk_hang,
     Maintenance in maintenance,
     ClientClock in client_clock,
+    Wipe in wipe,
+    Join in join,
 }
 
 impl Kind {

@@ -1,17 +1,26 @@
-//! Lag: a follower is held away from its peers until the leader has compacted its log past it, so that
-//! the log alone can't bring it back and the leader has to send an image.
+//! Lag: a follower is kept away until the others have compacted their logs past it, so that it needs a snapshot.
 //!
-//! Proof: the leader's first log index lies beyond the next one that the follower needs; afterwards, the
-//! follower counts an image more than before, of all the state or of what had changed, and has applied what
-//! was committed when it returned.
+//! If the store reports where its log begins, the follower stays away until that is beyond its own end. Otherwise the fault
+//! writes `filler` meanwhile, and triggers snapshots where it can (`compaction`). The follower must then catch up, and one of
+//! these must prove that it did so by a snapshot:
 //!
-//! Appends that were queued in TCP connections survive the partition, so the follower may catch up from them and
-//! need no snapshot. It is then isolated again, and this time its connections are reset; where the network cannot
-//! do that, it is held twice as long. The first attempt resets nothing, because a queued append that races with a
-//! snapshot exposes real bugs. If no attempt succeeds, the fault is healed with `images_installed: 0`, which fails
-//! the gate `lag-installs-snapshot`.
+//! - its status counts one more;
+//! - it logs a line that the description names (`witness`);
+//! - the switch has carried fewer bytes to it than the entropy of the filler, so it cannot have received those log entries.
+//!
+//! Without a proof, the follower is isolated again with more filler. Appends that were queued in TCP connections survive a
+//! partition and may close the gap, so connections are reset from then on; where the network cannot do that, the follower is
+//! held twice as long. The first attempt on a store with log indexes resets nothing, because a queued append that races with a
+//! snapshot exposes real bugs. If no attempt succeeds, the fault is healed with `images_installed: 0`, which fails the gate
+//! `lag-installs-snapshot`.
 
+mod compaction;
+mod filler;
+mod witness;
+
+use crate::catch_up::{self, Goal, highest_index};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::kill::Kill;
 use crate::partition::{self, Partition};
 use crate::snapshots::SnapshotCounter;
 use crate::{
@@ -21,24 +30,28 @@ use crate::{
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Map, Value, json};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use systems::ServerStatus;
+use systems::{ServerStatus, System};
 use testbed::NodeId;
 use tokio::time::Instant;
+use witness::Witness;
 
-/// Bounds the wait for the leader's compaction, and the one for the follower's return.
-const WAIT_LIMIT: Duration = Duration::from_secs(30);
-const POLL_PAUSE: Duration = Duration::from_millis(50);
-/// What was under way when the links were cut must not arrive after all: kernels repeat it for as long as
-/// a connection lives, so the follower is held away for longer than servers keep a silent one.
-const LEAST_HOLD: Duration = Duration::from_secs(3);
-/// Interval between two checks of whether a follower that is catching up has crashed.
-const CRASH_POLL_PAUSE: Duration = Duration::from_secs(2);
-/// Maximum number of times that one fault isolates its follower.
-const MAX_ATTEMPTS: u32 = 3;
+/// Maximum time for the follower to catch up, for a store that starts as fast as most.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Minimum absence. Kernels retransmit for as long as a connection lives, so the follower stays away for longer than servers
+/// keep a silent one.
+const MIN_HOLD: Duration = Duration::from_secs(3);
+/// Maximum number of times that one fault isolates its follower, and the time after which it begins no further attempt: for a
+/// store with log indexes, and for one whose compaction has to be found by trial.
+const INDEXED_ATTEMPTS: (u32, Duration) = (3, compaction::TIMEOUT);
+const BLIND_ATTEMPTS: (u32, Duration) = (6, Duration::from_secs(90));
+/// Entropy of the filler in the first attempt.
+const MIN_FILLER_BYTES: u64 = 512 << 10;
 /// How long a follower that has caught up may take to report its snapshot. Counters are cached for up to a second.
-const COUNTER_DELAY: Duration = Duration::from_millis(1_500);
+const REPORT_DELAY: Duration = Duration::from_millis(1_500);
 
 pub static DEFINITION: Definition = Definition {
     name: "lag",
@@ -61,7 +74,8 @@ pub static DEFINITION: Definition = Definition {
 #[derive(Default)]
 pub struct Lag {
     partition: Partition,
-    /// Set when the leader's log no longer reaches back to it.
+    kill: Kill,
+    /// Present once the follower should need a snapshot.
     behind: Option<Behind>,
 }
 
@@ -69,6 +83,47 @@ struct Behind {
     follower: NodeId,
     aim: Aim,
     snapshots: Mutex<SnapshotCounter>,
+    /// Entropy of the filler that it has missed.
+    missed_bytes: u64,
+}
+
+/// What was seen of one return of the follower.
+struct Return {
+    effect: Effect,
+    goal: Goal,
+    has_proof: bool,
+    bytes_received: Option<u64>,
+}
+
+/// Returns whether a system offers a proof of a snapshot transfer. `counts_bytes` tells whether the network does that.
+pub(crate) fn can_prove(system: &dyn System, counts_bytes: bool) -> bool {
+    let Some(monitor) = system.monitor() else {
+        return false;
+    };
+    let missing = monitor.missing_log_fields();
+    // An adapter that names no missing field has not said what its status has.
+    let reports = |field| !missing.is_empty() && !missing.contains(&field);
+    let shows_progress = reports("applied") || system.supports_own(&catch_up::MARKER);
+    monitor.tells_log_start()
+        || reports("images-received")
+        || system
+            .snapshots()
+            .is_some_and(|snapshots| !snapshots.rules().installed.is_empty())
+        || counts_bytes && shows_progress && filler::is_supported(system) && !system.shares_folder()
+}
+
+fn kills(ctx: &Context) -> bool {
+    ctx.system
+        .snapshots()
+        .is_some_and(|snapshots| snapshots.rules().kills)
+}
+
+/// Returns whether the indexes in the status show when the follower has been left behind.
+fn is_indexed(ctx: &Context) -> bool {
+    ctx.system
+        .monitor()
+        .is_some_and(|monitor| monitor.tells_log_start())
+        && !kills(ctx)
 }
 
 #[async_trait]
@@ -78,8 +133,12 @@ impl Nemesis for Lag {
     }
 
     fn limit(&self) -> Duration {
-        // The last attempt begins within one limit, then waits for the compaction and for the follower.
-        3 * WAIT_LIMIT + Duration::from_secs(10)
+        // The last attempt waits for the compaction and for the follower.
+        BLIND_ATTEMPTS.1 + 2 * compaction::TIMEOUT + CATCH_UP_TIMEOUT + Duration::from_secs(30)
+    }
+
+    fn waits(&self) -> u32 {
+        3
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
@@ -90,196 +149,268 @@ impl Nemesis for Lag {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        let follower = aim.nodes[0].clone();
-        let cut = self.partition.inject(ctx, aim).await?;
-        let (held, first) = await_compaction(ctx, &follower, LEAST_HOLD).await?;
-        let last = held.last_index;
-        self.behind = Some(Behind {
-            follower,
-            aim: aim.clone(),
-            snapshots: Mutex::new(SnapshotCounter::new(&held)),
-        });
-        let mut proof = cut.proof;
-        proof.extend(proof_of([
-            ("cut_at", json!(cut.at)),
-            ("leader_first_index", json!(first)),
-            ("follower_last_index", json!(last)),
-        ]));
+        let retained = ctx
+            .system
+            .snapshots()
+            .map_or(0, |snapshots| snapshots.rules().retained_bytes);
+        let sufficed = ctx.impairments.lag_filler_bytes.load(Ordering::Relaxed);
+        let filler_bytes = MIN_FILLER_BYTES.max(retained).max(sufficed);
+        let (behind, proof) = self.leave_behind(ctx, aim, 0, filler_bytes).await?;
+        self.behind = Some(behind);
         Ok(Effect::now(ctx, proof))
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        let Some(behind) = self.behind.take() else {
-            return self.partition.heal(ctx).await;
+        let Some(mut behind) = self.behind.take() else {
+            return self.readmit(ctx).await;
         };
-        let retry_until = Instant::now() + WAIT_LIMIT;
+        let (max_attempts, retry_time) = if is_indexed(ctx) {
+            INDEXED_ATTEMPTS
+        } else {
+            BLIND_ATTEMPTS
+        };
+        let retry_until = Instant::now() + retry_time;
         let (mut attempts, mut retry_error) = (1, None);
         loop {
-            let goal = highest_index(&View::take(ctx).await);
-            let mut effect = self.partition.heal(ctx).await?;
-            let caught_up_at = behind.await_catch_up(ctx, goal).await?;
-            let (view, images) = behind.await_snapshot(ctx).await;
-            if images == 0
-                && attempts < MAX_ATTEMPTS
+            let mut seen = self.await_return(ctx, &behind).await?;
+            if !seen.has_proof
+                && attempts < max_attempts
                 && retry_error.is_none()
                 && Instant::now() < retry_until
-                && behind.can_be_isolated_again(&view, goal)
+                && behind.can_be_isolated_again(ctx, seen.goal).await
             {
-                retry_error = self.isolate_again(ctx, &behind, attempts).await.err();
+                // What it has received is either the log, or a snapshot that is larger than the filler was.
+                let filler_bytes =
+                    (2 * behind.missed_bytes).max(seen.bytes_received.unwrap_or(0) * 3 / 2);
+                match self
+                    .leave_behind(ctx, &behind.aim, attempts, filler_bytes)
+                    .await
+                {
+                    Ok((again, _)) => behind = again,
+                    Err(error) => (behind.missed_bytes, retry_error) = (0, Some(error)),
+                }
                 attempts += 1;
                 continue;
             }
-            let status = view.status(&behind.follower).cloned().unwrap_or_default();
-            let since = caught_up_at.saturating_sub(effect.at) / 1_000_000;
-            effect.proof.extend(proof_of([
-                ("images_installed", json!(images)),
-                ("image_base", json!(status.snapshot_last_base)),
-                ("image_bytes", json!(status.snapshot_last_bytes)),
-                ("caught_up_to", json!(goal)),
-                ("caught_up_after_ms", json!(since)),
-            ]));
             if attempts > 1 {
-                effect.proof.insert("attempts".into(), json!(attempts));
+                seen.effect.proof.insert("attempts".into(), json!(attempts));
+                if seen.has_proof {
+                    ctx.impairments
+                        .lag_filler_bytes
+                        .store(behind.missed_bytes, Ordering::Relaxed);
+                }
             }
             if let Some(error) = retry_error {
-                let error = json!(error.to_string());
-                effect.proof.insert("retry_error".into(), error);
+                seen.effect
+                    .proof
+                    .insert("retry_error".into(), json!(error.to_string()));
             }
-            return Ok(effect);
+            return Ok(seen.effect);
         }
     }
 }
 
 impl Lag {
-    async fn isolate_again(
+    /// Takes the follower away, and waits until it should need a snapshot.
+    async fn leave_behind(
         &mut self,
         ctx: &Context,
-        behind: &Behind,
+        aim: &Aim,
         failed_attempts: u32,
-    ) -> Result<()> {
-        self.partition.inject(ctx, &behind.aim).await?;
-        let (network, mut hold) = (partition::network(ctx)?, LEAST_HOLD);
-        for link in &behind.aim.cuts {
-            if !network.reset_until_mended(&link.from, &link.to).await? {
-                hold = LEAST_HOLD * 2u32.pow(failed_attempts);
-            }
+        filler_bytes: u64,
+    ) -> Result<(Behind, Map<String, Value>)> {
+        let follower = aim.nodes[0].clone();
+        let mut hold = MIN_HOLD;
+        // A follower that does not respond while it is isolated keeps its count. One that is killed starts at zero.
+        let mut before = None;
+        if !is_indexed(ctx) && !kills(ctx) {
+            before = ctx
+                .status(&follower, catch_up::request_timeout(ctx))
+                .await
+                .ok();
         }
-        await_compaction(ctx, &behind.follower, hold).await?;
-        Ok(())
+        let gone = if kills(ctx) {
+            self.kill.inject(ctx, aim).await?
+        } else {
+            let cut = self.partition.inject(ctx, aim).await?;
+            for link in aim
+                .cuts
+                .iter()
+                .filter(|_| failed_attempts > 0 || !is_indexed(ctx))
+            {
+                if !partition::network(ctx)?
+                    .reset_until_mended(&link.from, &link.to)
+                    .await?
+                {
+                    hold = MIN_HOLD * 2u32.pow(failed_attempts.min(3));
+                }
+            }
+            cut
+        };
+        let mut proof = gone.proof;
+        proof.insert("cut_at".into(), json!(gone.at));
+        let (held, missed_bytes) = if is_indexed(ctx) {
+            let (held, first) = compaction::by_indexes(ctx, &follower, hold).await?;
+            proof.insert("leader_first_index".into(), json!(first));
+            proof.insert("follower_last_index".into(), json!(held.last_index));
+            (Some(held), 0)
+        } else {
+            if !filler::is_supported(ctx.system.as_ref()) {
+                hold = MIN_HOLD * 2u32.pow(failed_attempts.min(3));
+            }
+            let missed_bytes = compaction::by_writes(ctx, &follower, hold, filler_bytes).await?;
+            proof.insert("missed_bytes".into(), json!(missed_bytes));
+            let held = ctx.status(&follower, catch_up::request_timeout(ctx)).await;
+            (held.ok(), missed_bytes)
+        };
+        let baseline = held.or(before).unwrap_or_default();
+        let behind = Behind {
+            follower,
+            aim: aim.clone(),
+            snapshots: Mutex::new(SnapshotCounter::new(&baseline)),
+            missed_bytes,
+        };
+        Ok((behind, proof))
+    }
+
+    async fn readmit(&mut self, ctx: &Context) -> Result<Effect> {
+        if kills(ctx) {
+            self.kill.heal(ctx).await
+        } else {
+            self.partition.heal(ctx).await
+        }
+    }
+
+    /// Lets the follower return, waits until it has caught up, and looks for a proof of a snapshot.
+    async fn await_return(&mut self, ctx: &Context, behind: &Behind) -> Result<Return> {
+        let follower = &behind.follower;
+        let goal = Goal::set(ctx, follower).await;
+        let witness = Witness::new(ctx, follower).await?;
+        let mut effect = self.readmit(ctx).await?;
+        let (caught_up_at, repaired) = behind.await_catch_up(ctx, goal, &witness).await?;
+        let bytes_received = witness.bytes_received().filter(|_| behind.missed_bytes > 0);
+        let has_skipped_log =
+            goal != Goal::Ready && bytes_received.is_some_and(|bytes| bytes < behind.missed_bytes);
+        let delay = match goal {
+            _ if has_skipped_log => Duration::ZERO,
+            // It may not even have begun to catch up.
+            Goal::Ready => catch_up::timeout(ctx, CATCH_UP_TIMEOUT) / 3,
+            _ => REPORT_DELAY,
+        };
+        let (status, counted, line) = behind.await_report(ctx, &witness, delay).await;
+        let proofs = [
+            ("counter", counted > 0),
+            ("log line", line.is_some()),
+            ("switch", has_skipped_log),
+        ];
+        let proofs = Vec::from_iter(
+            proofs
+                .iter()
+                .filter(|(_, holds)| *holds)
+                .map(|(name, _)| *name),
+        );
+        let has_proof = !proofs.is_empty();
+        effect.proof.extend(proof_of([
+            ("images_installed", json!(counted.max(has_proof.into()))),
+            ("image_base", json!(status.snapshot_last_base)),
+            ("image_bytes", json!(status.snapshot_last_bytes)),
+            ("caught_up_to", goal.to_json()),
+            (
+                "caught_up_after_ms",
+                json!(caught_up_at.saturating_sub(effect.at) / 1_000_000),
+            ),
+        ]));
+        let optional = [
+            ("proved_by", has_proof.then(|| json!(proofs.join(", ")))),
+            ("log_line", line.map(Value::from)),
+            ("repaired_after", repaired.map(Value::from)),
+            (
+                "missed_bytes",
+                bytes_received.map(|_| json!(behind.missed_bytes)),
+            ),
+            ("received_bytes", bytes_received.map(Value::from)),
+        ];
+        effect.proof.extend(
+            optional
+                .into_iter()
+                .filter_map(|(name, value)| Some((name.into(), value?))),
+        );
+        Ok(Return {
+            effect,
+            goal,
+            has_proof,
+            bytes_received,
+        })
     }
 }
 
 impl Behind {
-    /// Waits until the follower has applied `goal`, and returns the time at which that was seen.
-    async fn await_catch_up(&self, ctx: &Context, goal: u64) -> Result<u64> {
-        let follower = &self.follower;
-        let caught_up = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
-            let silent = || Error::Failed(format!("{follower} does not answer after its return"));
-            let status = view.status(follower).ok_or_else(silent)?;
-            let images = self.snapshots.lock().observe(status);
-            if status.applied >= Some(goal) {
-                return Ok(ctx.clock.now());
-            }
-            Err(Error::Failed(format!(
-                "{WAIT_LIMIT:?} after its return {follower} has applied {} of {goal} entries and installed {images} images",
-                status.applied.unwrap_or_default(),
-            )))
-        });
+    /// Returns the time at which the follower was seen to have caught up, and its complaint if it had to be repaired.
+    async fn await_catch_up(
+        &self,
+        ctx: &Context,
+        goal: Goal,
+        witness: &Witness<'_>,
+    ) -> Result<(u64, Option<String>)> {
+        let caught_up = || async {
+            let count = |status: &ServerStatus| {
+                self.snapshots.lock().observe(status);
+            };
+            let timeout = catch_up::timeout(ctx, CATCH_UP_TIMEOUT);
+            goal.await_reached(ctx, &self.follower, timeout, count)
+                .await
+        };
         tokio::select! {
             biased;
-            caught_up = caught_up => caught_up,
-            () = self.await_crash(ctx) => Err(Error::Failed(format!("{follower} exited while it was catching up"))),
-        }
-    }
-
-    /// Returns when the follower has exited by itself. A fault that kills a server forgets its process soon afterwards.
-    async fn await_crash(&self, ctx: &Context) {
-        let mut exited = None;
-        loop {
-            let process = ctx.process(&self.follower);
-            if exited.is_some() && exited == process {
-                return;
+            at = caught_up() => Ok((at?, None)),
+            line = witness.repair_when_stranded() => {
+                let line = line?;
+                Ok((caught_up().await?, Some(line)))
             }
-            let is_gone = matches!(ctx.running(&self.follower).await, Ok(None));
-            exited = process.filter(|_| is_gone);
-            tokio::time::sleep(CRASH_POLL_PAUSE).await;
         }
     }
 
-    /// Gives the follower's counter a moment to show a snapshot. Returns the last view and the count.
-    async fn await_snapshot(&self, ctx: &Context) -> (View, u64) {
-        let deadline = Instant::now() + COUNTER_DELAY;
+    /// Gives the follower some time to report a snapshot. Returns its status, the snapshots that it has counted, and its log line.
+    async fn await_report(
+        &self,
+        ctx: &Context,
+        witness: &Witness<'_>,
+        delay: Duration,
+    ) -> (ServerStatus, u64, Option<String>) {
+        let deadline = Instant::now() + delay;
         loop {
-            let view = View::take(ctx).await;
-            let images = match view.status(&self.follower) {
-                Some(status) => self.snapshots.lock().observe(status),
-                None => self.snapshots.lock().total(),
+            let status = ctx
+                .status(&self.follower, catch_up::request_timeout(ctx))
+                .await;
+            let counted = match &status {
+                Ok(status) => self.snapshots.lock().observe(status),
+                Err(_) => self.snapshots.lock().total(),
             };
-            if images > 0 || Instant::now() >= deadline {
-                return (view, images);
+            let line = witness.installed_line().await;
+            if counted > 0 || line.is_some() || Instant::now() >= deadline {
+                return (status.unwrap_or_default(), counted, line);
             }
-            tokio::time::sleep(POLL_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Another attempt must not take the leader or the majority away, and is useless unless the log still grows.
-    fn can_be_isolated_again(&self, view: &View, earlier_index: u64) -> bool {
-        view.why_not_whole().is_none()
-            && view.leader() != Some(&self.follower)
-            && highest_index(view) > earlier_index
-    }
-}
-
-/// Returns the highest index that is known to be committed. Not every store reports a commit index.
-pub(crate) fn highest_index(view: &View) -> u64 {
-    let applied = view.answers().filter_map(|(_, status)| status.applied);
-    applied.fold(view.committed(), u64::max)
-}
-
-/// Waits for at least `hold`, until no other server's log reaches back to the isolated follower. Returns the
-/// follower's status and the leader's first log index.
-async fn await_compaction(
-    ctx: &Context,
-    follower: &NodeId,
-    hold: Duration,
-) -> Result<(ServerStatus, Option<u64>)> {
-    let began = Instant::now();
-    let passed = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
-        let leader = view.leader().filter(|leader| *leader != follower);
-        let ahead = leader.and_then(|leader| view.status(leader));
-        let held = view.status(follower);
-        if let (Some(ahead), Some(held)) = (ahead, held)
-            && began.elapsed() >= hold
-            && has_passed(ahead, held)
-            // The others too: whoever leads when the follower returns must have left it behind.
-            && view.answers().all(|(node, peer)| node == follower || has_passed(peer, held))
-        {
-            return Ok((held.clone(), ahead.first_index));
-        }
-        let silent = view
-            .nodes()
-            .into_iter()
-            .find(|node| view.status(node).is_none());
-        let advice = match (silent, ahead) {
-            (Some(node), _) if held.is_none() || ahead.is_none() => {
-                format!("{node} does not respond; see its log")
-            }
-            (_, None) => format!("no other server is the leader ({})", view.summary()),
-            _ => "write more, or checkpoint more often".to_owned(),
+    async fn can_be_isolated_again(&self, ctx: &Context, reached: Goal) -> bool {
+        let patience = if is_indexed(ctx) {
+            Duration::ZERO
+        } else {
+            CATCH_UP_TIMEOUT / 3
         };
-        let or_unknown =
-            |index: Option<u64>| index.map_or("unknown".into(), |index| index.to_string());
-        Err(Error::NoEffect(format!(
-            "in {WAIT_LIMIT:?} the leader's first log index ({}) did not pass the last one of {follower} ({}): {advice}",
-            or_unknown(ahead.and_then(|status| status.first_index)),
-            or_unknown(held.and_then(|status| status.last_index)),
-        )))
-    });
-    passed.await
-}
-
-/// Whether the log of one no longer holds the next entry that the other needs.
-fn has_passed(ahead: &ServerStatus, held: &ServerStatus) -> bool {
-    let indices = ahead.first_index.zip(held.last_index);
-    indices.is_some_and(|(first, last)| first > last + 1)
+        let is_fit = View::until(ctx, patience, POLL_INTERVAL, |view| {
+            let has_grown = !is_indexed(ctx)
+                || !matches!(reached, Goal::Index(index) if highest_index(view) <= index);
+            let is_fit = view.why_not_whole().is_none()
+                && view.leader() != Some(&self.follower)
+                && has_grown;
+            is_fit
+                .then_some(())
+                .ok_or_else(|| Error::Failed(view.summary()))
+        });
+        is_fit.await.is_ok()
+    }
 }

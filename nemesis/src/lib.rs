@@ -6,8 +6,10 @@
 //! that can't show that it took effect has failed. One fault is one file, with all that is to be known of it
 //! in its [`Definition`]; [`Kind`] lists them.
 
+mod adapt;
 pub mod archive;
 pub mod capability;
+mod catch_up;
 pub mod client_clock;
 pub mod clock;
 mod context;
@@ -28,6 +30,7 @@ mod helper;
 pub mod hold;
 mod impact;
 mod impairments;
+mod join;
 pub mod journal;
 pub mod kill;
 mod kind;
@@ -44,6 +47,8 @@ pub mod plan;
 pub mod power_loss;
 mod proc;
 pub mod reboot;
+mod rejoin;
+mod restore;
 pub mod runner;
 pub mod schedule;
 mod servers;
@@ -57,6 +62,7 @@ pub mod transfer;
 pub mod upgrade;
 pub mod view;
 mod when;
+mod wipe;
 
 #[cfg(test)]
 mod fakes;
@@ -73,6 +79,7 @@ pub use impairments::Impairments;
 pub use journal::{FaultJournal, ProcessJournal};
 pub use kind::Kind;
 pub use plan::{Plan, PlannedFault, Variant};
+pub use restore::{RestoreTimes, restore};
 pub use runner::{Observer, Summary, UnexpectedExit, run, run_supervised};
 pub use supervisor::{CrashLoop, Supervisor};
 pub use targets::Target;
@@ -242,6 +249,10 @@ pub trait Nemesis: Send {
 
     /// Breaks it and shows that it is broken.
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect>;
+    /// Does the part of the healing that precedes the start of a server, if there is one. [`Self::heal`] does it otherwise.
+    async fn prepare_healing(&mut self, _ctx: &Context) -> Result<()> {
+        Ok(())
+    }
     /// Undoes what was broken and shows that it is whole. Idempotent: nothing broken, nothing done.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect>;
 }

@@ -1,23 +1,33 @@
-//! Lose everything: all servers end at once, and all that they ever stored is gone. They come back from the archive.
+//! Lose everything: all servers are killed at once, and their data are removed. They come back from the store's archive, or from
+//! the newest backup.
 //!
-//! Proof: as of a kill, of every node, and that its data folder is no more; afterwards what each got from the archive. What
-//! the archive lacked is lost: that is judged by how far behind it was said to be.
+//! Proof: that of a kill for every node, and that its data directory is empty; afterwards, what was restored. Writes that the
+//! archive or the backup lacked are lost. The checks allow for that by the archive's reported lag, or by the backup's start time.
 
 use crate::archive::comes_near;
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
 use crate::kill::Kill;
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, servers,
+    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    proof_of, servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
+use checker::history::taken_back::BACKUP_BEGAN;
 use futures::future::try_join_all;
+use serde_json::json;
 use std::time::Duration;
+use systems::Backups;
+use systems::backups::{Backup, RestoreError};
 use testbed::NodeId;
+
+/// Maximum time to wait for the first backup of a cluster. It is taken at once, and retried if it fails.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub static DEFINITION: Definition = Definition {
     name: "lose-everything",
-    description: "all servers end at once and their data is removed; they are restored from the archive",
+    description: "all servers end at once and their data is removed; they are restored from the archive or a backup",
     least_nodes: 1,
     needs: &[Need::Archive],
     rhythm: Rhythm::Rounds(1),
@@ -36,6 +46,46 @@ pub struct LoseEverything {
     kill: Kill,
     /// Those whose data is gone, until they have that of the archive.
     lost: Vec<NodeId>,
+    /// The backup that the cluster is to be restored from, until it has been.
+    backup: Option<Backup>,
+    /// Present if that backup has proved unusable, which no further attempt changes.
+    failure: Option<String>,
+}
+
+impl LoseEverything {
+    /// Waits for a backup of the present cluster, and makes it the last one.
+    async fn choose_backup(&mut self, backups: &dyn Backups) -> Result<()> {
+        let missing = || {
+            Error::NoEffect(format!(
+                "no backup has succeeded within {BACKUP_TIMEOUT:?}; see backups.jsonl"
+            ))
+        };
+        crate::until(BACKUP_TIMEOUT, POLL_INTERVAL, || async {
+            backups.newest().ok_or_else(missing)
+        })
+        .await?;
+        backups.suspend();
+        self.backup = backups.newest();
+        Ok(())
+    }
+
+    async fn restore_backup(&mut self, ctx: &Context, backup: Backup) -> Result<Effect> {
+        if let Some(failure) = &self.failure {
+            return Err(Error::Failed(failure.clone()));
+        }
+        let times = crate::restore(ctx, &backup).await.map_err(|error| {
+            let message = format!("backup {} was not restored: {error}", backup.number);
+            self.failure = matches!(error, RestoreError::Failed(_)).then(|| message.clone());
+            Error::Failed(message)
+        })?;
+        *self = Self::default();
+        let proof = proof_of([
+            ("backup", json!(backup.number)),
+            ("restore_ms", json!(times.restore.as_millis() as u64)),
+            ("start_ms", json!(times.start.as_millis() as u64)),
+        ]);
+        Ok(Effect::now(ctx, proof))
+    }
 }
 
 #[async_trait]
@@ -44,9 +94,13 @@ impl Nemesis for LoseEverything {
         Kind::LoseEverything
     }
 
-    /// An archive takes its time.
+    /// A restore takes its time.
     fn limit(&self) -> Duration {
         Duration::from_secs(180)
+    }
+
+    fn waits(&self) -> u32 {
+        3
     }
 
     fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
@@ -54,9 +108,23 @@ impl Nemesis for LoseEverything {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        // From an archive that has nothing yet, nobody comes back.
-        comes_near(ctx, u64::MAX).await?;
+        match ctx.system.backups() {
+            Some(backups) => self.choose_backup(backups).await?,
+            // From an archive that has nothing yet, nobody comes back.
+            None => drop(comes_near(ctx, u64::MAX).await?),
+        }
         let mut effect = self.kill.inject(ctx, aim).await?;
+        if let Some(backup) = &self.backup {
+            let began = ctx.clock.time_of(backup.began);
+            effect.proof.extend(proof_of([
+                ("backup", json!(backup.number)),
+                (BACKUP_BEGAN, json!(began)),
+                (
+                    "backup_age_ms",
+                    json!(effect.at.saturating_sub(began) / 1_000_000),
+                ),
+            ]));
+        }
         for id in &aim.nodes {
             let node = ctx.node(id)?;
             let folder = systems::data_folder(node.as_ref());
@@ -65,10 +133,7 @@ impl Nemesis for LoseEverything {
             self.lost.push(id.clone());
             node.remove_folder(&folder).await?;
             crate::disks::persist_wipe(ctx, id).await?;
-            let left = node.bytes(&folder).await.unwrap_or(0);
-            if left > 0 {
-                return Err(Error::NoEffect(format!("{id} still has {left} bytes")));
-            }
+            crate::disks::check_empty(ctx, id).await?;
             effect.reword(id.as_str(), |gone| {
                 format!("{gone}, and so are its {bytes} bytes of data")
             });
@@ -77,6 +142,14 @@ impl Nemesis for LoseEverything {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
+        if let Some(backups) = ctx.system.backups() {
+            if let Some(backup) = self.backup.clone().filter(|_| !self.lost.is_empty()) {
+                return self.restore_backup(ctx, backup).await;
+            }
+            // The fault has failed before anything was lost.
+            backups.resume();
+            return self.kill.heal(ctx).await;
+        }
         let archive = ctx.archive()?;
         let limit = self.limit();
         let restored = self.lost.iter().map(|node| async move {

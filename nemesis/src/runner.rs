@@ -16,7 +16,7 @@ mod round;
 use crate::context::Context;
 use crate::explore::Explorer;
 use crate::view::View;
-use crate::{Error, FaultJournal, Plan, PlannedFault, Result, Supervisor, Target};
+use crate::{Error, FaultJournal, Kind, Plan, PlannedFault, Result, Supervisor, Target};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
 use group::{Group, Stage};
@@ -188,7 +188,8 @@ impl<'a> Run<'a> {
         supervisor: &'a Supervisor,
     ) -> Self {
         let mut started = ctx.node_ids();
-        started.retain(|node| ctx.process(node).is_some());
+        started
+            .retain(|node| ctx.process(node).is_some() || plan.late_node().as_ref() == Some(node));
         Self {
             plan,
             ctx,
@@ -297,8 +298,8 @@ impl<'a> Run<'a> {
         let mut told = false;
         loop {
             let view = View::take(self.ctx).await;
-            let Some(why_not_whole) = view.why_not_whole().filter(|_| !fault.awaits_transient())
-            else {
+            let is_due = fault.awaits_transient() || fault.kind == Kind::Join;
+            let Some(why_not_whole) = view.why_not_whole().filter(|_| !is_due) else {
                 return Ok(Some(view));
             };
             let limit = match needs_leader && view.leader().is_none() {
@@ -410,7 +411,13 @@ impl<'a> Run<'a> {
     async fn restore(&self) {
         let is_abandoned = self.supervisor.is_abandoned();
         let limit = is_abandoned.then_some(ABANDONED_RETRY_LIMIT);
-        let mut unhealed = match self.retry(limit).await {
+        let still = self.retry(limit).await;
+        let is_lost = self.ctx.system.backups().is_some()
+            && still
+                .iter()
+                .flatten()
+                .any(|(left, _)| left.fault.kind == Kind::LoseEverything);
+        let mut unhealed = match still {
             Ok(still) => still
                 .iter()
                 .map(|(left, error)| format!("{}: {error}", left.nemesis.kind()))
@@ -422,7 +429,8 @@ impl<'a> Run<'a> {
         {
             unhealed.push(format!("network: {error}"));
         }
-        for id in &self.started {
+        // Servers without data would only form an empty cluster.
+        for id in self.started.iter().filter(|_| !is_lost) {
             if let Err(error) = revive(self.ctx, id).await {
                 unhealed.push(error.to_string());
             }

@@ -17,6 +17,8 @@ use std::time::Duration;
 const LEAD_MS: u64 = 2_500;
 /// After the last one.
 const TAIL_MS: u64 = 1_000;
+/// A server that joins late is away for one in so many parts of the run.
+const LATE_SHARE: u64 = 4;
 const ACTIVE_MS: (u64, u64) = (800, 1_300);
 const PAUSE_MS: (u64, u64) = (800, 1_100);
 
@@ -56,8 +58,16 @@ impl Schedule {
         if kinds.is_empty() {
             return Ok(plan);
         }
-        let room = plan.duration_ms.saturating_sub(LEAD_MS + TAIL_MS);
-        let sequence = sequence(&kinds, room, &mut Stream::derive(seed, "nemesis/kinds"));
+        // The late server stays away for a part of the run, in which the others compact their logs.
+        let late_ms = kinds
+            .contains(&Kind::Join)
+            .then_some(plan.duration_ms / LATE_SHARE);
+        let joined_ms = late_ms.map_or(0, |late_ms| late_ms + longest(Kind::Join));
+        let room = plan
+            .duration_ms
+            .saturating_sub(LEAD_MS.max(joined_ms) + TAIL_MS);
+        let mut sequence = sequence(&kinds, room, &mut Stream::derive(seed, "nemesis/kinds"));
+        sequence.splice(0..0, late_ms.map(|_| Kind::Join));
         if sequence.is_empty() {
             return Err(Error::Refused(format!(
                 "no fault fits into {:?}: it takes {} ms at least",
@@ -74,13 +84,14 @@ impl Schedule {
             .map(|kind| (*kind, deck::of(*kind, &possible, seed)));
         let mut decks: BTreeMap<Kind, Box<dyn Draw>> = decks.collect();
         let mut times = Stream::derive(seed, "nemesis/times");
-        let mut start_ms = LEAD_MS;
+        let mut start_ms = late_ms.map_or(LEAD_MS, |_| 0);
         for (kind, number) in sequence.into_iter().zip(1..) {
             let Some(deck) = decks.get_mut(&kind) else {
                 continue;
             };
             let (variant, target) = deck.draw(self.target.as_ref());
             let duration_ms = match kind.definition().lasts {
+                _ if kind == Kind::Join => late_ms.unwrap_or_default(),
                 Lasts::UntilEffective(expected) => expected,
                 Lasts::AsDrawn => times.between(ACTIVE_MS.0, ACTIVE_MS.1),
             };

@@ -20,7 +20,7 @@ pub use checker::history::observed as observe;
 pub use records::folder::{Error, Folder};
 pub use records::recorded::{LedgerFigures, Marks, Method, Program, Recorded, Run};
 pub use records::stretch::Stretch;
-pub use records::{diagnosis, folder, hold, lines};
+pub use records::{backups, diagnosis, folder, hold, lines};
 pub use report::{explanation, junit, plots, table, web};
 
 /// Runs held against each other.

@@ -64,6 +64,41 @@ server:
     post: /v3/maintenance/transfer-leadership
     body: {targetID: "{target.id}"}
 
+# As the manual replaces a member: remove it, add a learner, and promote that once it has caught up.
+members:
+  list: {post: /v3/cluster/member/list, body: {}, value: json.members.*.peerURLs.0}
+  remove:
+    post: /v3/cluster/member/remove
+    body: {ID: "{target.id}"}
+  add:
+    post: /v3/cluster/member/add
+    body: {peerURLs: ["http://{target:2380}"], isLearner: true}
+    # The response to an earlier attempt may have been lost.
+    ok: {json.message: [null, "*Peer URLs already exists"]}
+  promote:
+    post: /v3/cluster/member/promote
+    body: {ID: "{target.id}"}
+    ok: {json.message: [null, "*can only promote a learner member"]}
+
+backup:
+  package: etcd-client
+  full:
+    # A snapshot holds what this server has applied. After a linearizable read, that is everything acknowledged so far.
+    - {post: /v3/kv/range, body: {key: AA==}}
+    - command: [etcdctl, "--endpoints=http://{addr:2379}", snapshot, save, "{backup}/snapshot.db"]
+  restore:
+    # Since 3.6, only etcdutl restores. Before 3.5, the data directory must not exist.
+    - command:
+        - sh
+        - -c
+        - '"$(command -v etcdutl || command -v etcdctl)" snapshot restore "$@" --data-dir="$0/new" && mv "$0/new/member" "$0" && rmdir "$0/new"'
+        - "{data}"
+        - "{backup}/snapshot.db"
+        - --name={node}
+        - --initial-advertise-peer-urls=http://{addr:2380}
+        - --initial-cluster={members}
+        - --initial-cluster-token={run}
+
 # Far more often than in production (Kubernetes compacts every five minutes), as runs are short.
 upkeep:
   compaction:

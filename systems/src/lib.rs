@@ -10,6 +10,7 @@
 //! describes, [`maelstrom`] programs written for that; [`null`] answers from memory and shows what the harness itself costs.
 //! [`image`] reads the container images that descriptions name.
 
+pub mod backups;
 pub mod client_clocks;
 pub mod described;
 mod guarantees;
@@ -21,15 +22,18 @@ mod processes;
 pub mod registry;
 mod releases;
 mod request;
+mod snapshots;
 pub mod strata;
 
 pub use self::strata::Strata;
+pub use backups::Backups;
 pub use checker::history::observed::ServerStatus;
 pub use guarantees::{Durability, Guarantees, Interval, IntervalSetting, Unit};
 pub use null::Null;
 pub use processes::Processes;
 pub use registry::{by_name, list};
 pub use releases::Releases;
+pub use snapshots::{SnapshotRules, Snapshots};
 
 use async_trait::async_trait;
 use checker::{Op, Outcome};
@@ -205,6 +209,14 @@ pub trait System: Send + Sync {
     fn archive(&self) -> Option<&dyn Archive> {
         None
     }
+    /// Returns how its snapshots are triggered and their transfers recognized, beyond what its status reports.
+    fn snapshots(&self) -> Option<&dyn Snapshots> {
+        None
+    }
+    /// Returns how it is backed up and restored.
+    fn backups(&self) -> Option<&dyn Backups> {
+        None
+    }
 }
 
 /// From a server's start to its first answer, loading its checkpoint included.
@@ -238,6 +250,28 @@ pub trait Servers: Send + Sync {
     /// Removes the data of a stopped server, and nothing else of its node. Its next start waits to be
     /// given the state by others.
     async fn wipe(&self, node: &NodeId) -> Result<()>;
+    /// Returns whether a server that has lost its data returns by a restart, without a change of membership.
+    fn rejoins_empty(&self) -> bool {
+        false
+    }
+    /// Readies a node without data for the start of a server that joins the running cluster.
+    async fn prepare_empty(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
+        Ok(())
+    }
+    /// Completes the return of a running server that [rejoins empty](Self::rejoins_empty).
+    async fn finish_rejoin(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
+        Ok(())
+    }
+    /// Returns whether [`Self::leave_out`] is supported.
+    fn can_join_late(&self) -> bool {
+        false
+    }
+    /// Makes the cluster form without this node, until [`Self::prepare_empty`]. To be called before any server starts.
+    fn leave_out(&self, node: &NodeId) -> Result<()> {
+        Err(Error::Failed(format!(
+            "the cluster cannot form without {node}"
+        )))
+    }
     /// Where a server can be started from another release of its program.
     fn releases(&self) -> Option<&Releases> {
         None
@@ -306,6 +340,34 @@ pub trait Admin: Send + Sync {
     fn changes_members(&self) -> bool {
         true
     }
+    /// Returns whether [`Self::transfer_leadership`] is supported.
+    fn transfers_leadership(&self) -> bool {
+        true
+    }
+    /// Announces a server to the cluster before it starts. [`Self::add_member`] follows once it runs.
+    async fn register_member(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
+        Ok(())
+    }
+    /// Returns the members as a server other than `except` lists them, or `None` if the leader's status has its voters.
+    async fn members(&self, _except: &NodeId) -> Result<Option<Vec<NodeId>>> {
+        Ok(None)
+    }
+    /// Returns what becomes of a server that has been removed.
+    fn removed_member(&self) -> RemovedMember {
+        RemovedMember::KeepsRunning
+    }
+}
+
+/// What becomes of a server after its removal from the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RemovedMember {
+    /// It keeps running, and can be added again as it is.
+    KeepsRunning,
+    /// It is stopped, and can be added again with its data.
+    KeepsData,
+    /// It is stopped, and can only be added again without its data.
+    LosesData,
 }
 
 /// Systems that keep an archive.

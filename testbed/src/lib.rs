@@ -308,6 +308,10 @@ pub trait Network: Send + Sync {
     fn held(&self, _from: &NodeId, _to: &NodeId) -> u64 {
         0
     }
+    /// Returns the number of bytes that the link has carried, with headers and retransmissions, if they are counted.
+    fn bytes_carried(&self, _from: &NodeId, _to: &NodeId) -> Option<u64> {
+        None
+    }
     /// Mends every link and makes it perfect.
     async fn heal(&self) -> Result<()>;
     async fn counters(&self, from: &NodeId, to: &NodeId) -> Result<LinkCounters>;

@@ -46,6 +46,7 @@ pub const WATCH: i64 = checker::store::STREAMS.start;
 pub const FILLING: i64 = 1_024 * BLOCK;
 pub const PROBES: i64 = 1_025 * BLOCK;
 pub const WARM_UP: i64 = 1_026 * BLOCK;
+// Faults write their markers and filler in block 1,027.
 /// For probes of stores that have no registers.
 pub const PROBED_LISTS: i64 = LISTS.end - BLOCK;
 pub const PROBED_SETS: i64 = SETS.end - BLOCK;

@@ -1,5 +1,7 @@
 //! `shakedown list`.
 
+mod support;
+
 use crate::exit::{Result, VALID};
 use crate::flags::Output;
 use clap::Args;
@@ -9,6 +11,7 @@ use nemesis::links::Shape;
 use nemesis::members::Change;
 use nemesis::slow_link::Quality;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use testbed::environments;
 
 #[derive(Debug, Args)]
@@ -46,6 +49,7 @@ fn document(systems: &[systems::registry::SystemDoc]) -> Value {
     json!({
         "systems": systems, "workloads": Vec::from_iter(workloads),
         "faults": Vec::from_iter(faults.map(described)),
+        "supported_faults": BTreeMap::from_iter(support::by_system()),
         "partitions": Shape::ALL.map(Shape::name), "members": Change::ALL.map(Change::name),
         "slow_links": Quality::ALL.map(Quality::name), "clocks": Jump::ALL.map(Jump::name),
         "models": Vec::from_iter(checker::MODELS.iter().copied().map(described)),
@@ -77,6 +81,7 @@ fn tell(systems: &[systems::registry::SystemDoc]) {
     for kind in Kind::ALL {
         row(kind.name(), kind.description());
     }
+    println!("\nfaults that depend on the system\n{}", support::table());
     println!("\npartitions: {}", Shape::ALL.map(Shape::name).join(", "));
     println!("members: {}", Change::ALL.map(Change::name).join(", "));
     println!("slow links: {}", Quality::ALL.map(Quality::name).join(", "));

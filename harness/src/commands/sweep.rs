@@ -66,7 +66,11 @@ pub struct SweepArgs {
 
 pub fn run(args: &SweepArgs) -> Result<u8> {
     let resumed = args.sweep.is_dir();
-    let spec = read(args, resumed)?;
+    run_spec(args, &read(args, resumed)?, resumed)
+}
+
+/// Runs a sweep of this spec: a new one, or the one whose directory the arguments name.
+pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Result<u8> {
     let target = target(args.rto, args.rpo);
     if resumed && args.report {
         return report(
@@ -76,17 +80,17 @@ pub fn run(args: &SweepArgs) -> Result<u8> {
             SweepEnd::Complete,
         );
     }
-    let grid = grid::grid(&spec, &args.binary)?;
+    let grid = grid::grid(spec, &args.binary)?;
     let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
     if args.plan {
         session::choose(&grid.base)?;
-        return print_plan(args, &spec, &grid, seed);
+        return print_plan(args, spec, &grid, seed);
     }
     let again = args.cell.map(|cell| grid.point(cell)).transpose()?;
     session::within(&grid.base, args.output.quiet, async |session| {
         let store = match resumed {
             true => Store::at(&args.sweep),
-            false => begin(args, &spec, &grid, seed)?,
+            false => begin(args, spec, &grid, seed)?,
         };
         let _held = campaigns::hold(store.path())?;
         let begun = Store::read(store.path())?;
@@ -97,7 +101,7 @@ pub fn run(args: &SweepArgs) -> Result<u8> {
             .progress()
             .note(&format!("if this is interrupted: {}", begun.resume));
         let engine = SweepEngine {
-            spec: &spec,
+            spec,
             grid: &grid,
             store: &store,
             seed: begun.seed,

@@ -150,7 +150,8 @@ pub fn run(args: &Test) -> Result<u8> {
         tell_differences();
         session::choose(&checked)?;
         for seed in seeds {
-            let plan = prepare::plan(&checked.spec, &checked.kinds, seed)?;
+            let plan =
+                prepare::plan_for(&checked.spec, &checked.kinds, seed, checked.system.as_ref())?;
             args.output.print_line(&plan, || print!("{plan}"))?;
         }
         return Ok(VALID);

@@ -1,5 +1,7 @@
 //! `shakedown tune`.
 
+mod backups;
+
 use super::sweep::target;
 use crate::campaigns;
 use crate::campaigns::tune::TuneEngine;
@@ -23,7 +25,7 @@ pub struct TuneArgs {
     /// Recoveries are to end within this time, 95 of 100 of them
     #[arg(long, value_name = "TIME")]
     pub rto: Option<Span>,
-    /// A loss of power takes no more than this time of work; 0: not one acknowledged write
+    /// A loss of power, or of everything, takes no more than this time of work; 0: not one acknowledged write
     #[arg(long, value_name = "TIME", value_parser = super::sweep::rpo)]
     pub rpo: Option<Span>,
     /// No server takes more memory than this, for example 2GiB
@@ -35,7 +37,7 @@ pub struct TuneArgs {
     /// No server takes more of its disk than this
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
-    /// What is recovered from: kill-all, power-loss, kill-leader, kill-follower or partition
+    /// What is recovered from: kill-all, power-loss, kill-leader, kill-follower, partition, or lose-everything to tune backups
     #[arg(long, value_name = "FAULT", default_value = "kill-all", value_parser = after)]
     pub after: Scenario,
     /// All of it takes no longer than this; of a folder: so much more
@@ -78,6 +80,9 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         Some((path, _)) => Spec::read(&Store::spec(path))?,
         None => base(args)?,
     };
+    if args.after == Scenario::LoseEverything && begun.is_none() {
+        return backups::run(args, base);
+    }
     let checked = prepare::check(base.clone(), args.binary.clone())?;
     let setting = setting(&checked, begun.as_ref().map(|(_, tuning)| tuning), args)?;
     if begun.is_none() {
@@ -372,12 +377,7 @@ fn begin(
 
 fn after(name: &str) -> std::result::Result<Scenario, String> {
     let mut known = Vec::from(Scenario::ALL);
-    known.retain(|one| {
-        !matches!(
-            one,
-            Scenario::Control | Scenario::Lag | Scenario::LoseEverything
-        )
-    });
+    known.retain(|one| !matches!(one, Scenario::Control | Scenario::Lag));
     let found = known.iter().find(|one| one.name() == name);
     found.copied().ok_or_else(|| {
         let names = Vec::from_iter(known.iter().map(|one| one.name()));

@@ -171,9 +171,22 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     let mut missing = Vec::new();
     if any_faults {
         (kinds, missing) = nemesis::available(&kinds, &place, system.as_ref());
+        let has_indexes = system
+            .monitor()
+            .is_some_and(|monitor| monitor.tells_log_start());
+        if kinds.contains(&Kind::Lag) && !has_indexes {
+            kinds.retain(|kind| *kind != Kind::Lag);
+            missing.push(format!(
+                "lag: {} does not report where its log begins, so this fault has to write much; ask for it with --nemesis lag",
+                system.name()
+            ));
+        }
     }
     nemesis::check_at(&kinds, &place, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
+    if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
+        backups.check_installed().map_err(Failure::usage)?;
+    }
     plan(&spec, &kinds, 0)?;
     nemesis::check_schedule(&spec.schedule, system.as_ref())
         .map_err(|error| Failure::usage(format!("schedule: {error}")))?;

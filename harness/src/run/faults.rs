@@ -89,6 +89,8 @@ pub async fn run(
         company,
         clock: context.clock,
         before: Vec::new(),
+        restores_backups: prepared.system.backups().is_some(),
+        restoring: None,
         changing: changing.map(|fault| fault.number).collect(),
     };
     let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
@@ -122,9 +124,12 @@ pub fn keep_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder)
     }
     let mut replay = stored.clone();
     replay.spec.schedule.clone_from(&summary.replay);
-    // Each server is upgraded once, by its name, so the names must stay.
+    // Each server is upgraded once, and the last one joins late, so the names must stay.
     let faults = &mut replay.spec.schedule;
-    if faults.iter().any(|one| one.kind == nemesis::Kind::Upgrade) {
+    if faults
+        .iter()
+        .any(|one| matches!(one.kind, nemesis::Kind::Upgrade | nemesis::Kind::Join))
+    {
         faults.iter_mut().for_each(|one| one.details.led_by = None);
     }
     // A seed may put its last fault beyond the time, which a schedule may not.
@@ -167,6 +172,9 @@ struct Notes {
     before: Vec<Level>,
     /// The faults that bring other settings.
     changing: BTreeSet<u32>,
+    restores_backups: bool,
+    /// The last fault that has begun to restore the cluster.
+    restoring: Option<u32>,
 }
 
 impl Notes {
@@ -201,6 +209,15 @@ impl nemesis::Observer for Notes {
     fn step(&mut self, record: &FaultRecord) {
         self.company.active.note(record);
         self.company.recovery.note_fault(record);
+        if self.restores_backups
+            && record.step == Step::Failed
+            && self.restoring == Some(record.fault)
+        {
+            self.company.recovery.give_up_cluster();
+        }
+        if record.step == Step::Heal && record.traits().takes_back {
+            self.restoring = Some(record.fault);
+        }
         self.company.recovering.note(record);
         match record.step {
             Step::Intend => self.before.push(self.level(BEFORE)),

@@ -80,7 +80,8 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
             recorded.marks.end as f64 / 1e9
         ));
     }
-    for Range { start, end } in spans {
+    let has_backups = recorded.verdicts.contains_key(super::backups::CHECK);
+    for Range { start, end } in spans.into_iter().filter(|_| !has_backups) {
         recorded.run.remarks.push(format!(
             "All servers were lost and came back from the archive, which was behind, as its leader had said. What was \
              acknowledged from {:.2} s to {:.2} s may be gone: it is judged as if nobody had been answered.",

@@ -63,7 +63,8 @@ pub async fn run(
     }
     let mut run = Underway::begin(prepared, folder, processes, stored, progress, interrupt).await?;
     let began = Instant::now();
-    let summary = upkeep.beside(|| began.elapsed(), run.load()).await?;
+    let (clock, load) = (run.clock, upkeep.beside(|| began.elapsed(), run.load()));
+    let summary = super::backups::beside(prepared, folder, clock, progress, load).await??;
     run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = run.end().await?;
@@ -294,7 +295,11 @@ impl<'a> Underway<'a> {
                     .await;
                 }
             };
-            tokio::join!(monitor.finish(failed_fast, self.interrupt), form).0?;
+            tokio::join!(
+                monitor.finish(failed_fast || ended_early, self.interrupt),
+                form
+            )
+            .0?;
         }
         // The last look at the processes must not record these exits again.
         if let Some(ctx) = &self.nemesis {
@@ -314,9 +319,12 @@ impl<'a> Underway<'a> {
         if !self.has_failed() {
             self.remarks.extend(remarks(summary));
         }
-        if ended_early {
+        if ended_early && !self.control.is_lost() {
             self.remarks
                 .push("the load ended early, because a server was certain not to recover".into());
+        } else if ended_early {
+            self.remarks
+                .push("the load ended early, because the cluster was not restored".into());
         } else if failed_fast {
             let early = "the load ended at the first violation (fail-fast)";
             self.remarks.push(early.into());
@@ -336,8 +344,8 @@ impl<'a> Underway<'a> {
             .clock
             .now()
             .saturating_sub(self.watchers.recent.written_at().unwrap_or(0));
-        let is_hopeless =
-            self.has_failed() && Duration::from_nanos(since_write) >= HOPELESS_FINAL_READS;
+        let is_hopeless = self.control.is_lost()
+            || self.has_failed() && Duration::from_nanos(since_write) >= HOPELESS_FINAL_READS;
         let limit = if is_hopeless {
             HOPELESS_FINAL_READS
         } else {

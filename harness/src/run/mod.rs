@@ -4,6 +4,7 @@
 //! judged later with `shakedown analyze`.
 
 pub(crate) mod background;
+mod backups;
 mod checked;
 mod client_errors;
 mod crash_points;
@@ -85,7 +86,7 @@ pub async fn test(
         let mut remarks = load::run(
             prepared,
             folder,
-            processes,
+            processes.clone(),
             &mut stored,
             progress,
             interrupt,
@@ -105,6 +106,13 @@ pub async fn test(
     stored.run.misunderstood = prepared.system.misunderstood();
     stored.run.failed_helpers = prepared.system.failed_helpers();
     describe_machines(&prepared, &mut stored).await;
+    // This destroys the cluster, so it comes after every look at it.
+    let recorded = match recorded {
+        Ok(remarks) => backups::verify(&prepared, &folder, processes, progress, interrupt)
+            .await
+            .map(|()| remarks),
+        failed => failed,
+    };
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);
     if prepared.elsewhere().is_some() {
@@ -181,7 +189,13 @@ async fn deploy(
     };
     prepared.system.setup(environment.clone()).await?;
     if let Some(servers) = prepared.system.servers() {
-        for node in environment.nodes() {
+        let late = prepared.plan.late_node();
+        late.iter().try_for_each(|node| servers.leave_out(node))?;
+        for node in environment
+            .nodes()
+            .iter()
+            .filter(|node| Some(node.id()) != late.as_ref())
+        {
             processes.started(&servers.start(node.id()).await?)?;
         }
     }

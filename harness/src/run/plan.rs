@@ -5,22 +5,43 @@ use crate::spec::{Span, Spec};
 use nemesis::schedule::Schedule;
 use nemesis::{Kind, Plan};
 use std::time::Duration;
+use systems::System;
 
 /// The other faults of an exploration are drawn as for a run of this length, and taken one by one.
 pub(super) const OTHER_FAULTS_TIME: Span = Span(Duration::from_secs(120));
 
 /// Returns the plan of an exploration's round: its length, and the faults to mix in.
-pub(super) fn other_faults(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
+pub(super) fn other_faults(
+    spec: &Spec,
+    kinds: &[Kind],
+    seed: u64,
+    system: &dyn System,
+) -> Result<Plan> {
     let time = Span(OTHER_FAULTS_TIME.0 * spec.stretch.unwrap_or(1));
-    let mut plan = plan(
+    let mut plan = plan_for(
         &Spec {
             time,
             ..spec.clone()
         },
         kinds,
         seed,
+        system,
     )?;
     plan.duration_ms = spec.time.millis();
+    Ok(plan)
+}
+
+/// Like [`plan`], with the faults of a seed fitted to the system.
+pub(crate) fn plan_for(
+    spec: &Spec,
+    kinds: &[Kind],
+    seed: u64,
+    system: &dyn System,
+) -> Result<Plan> {
+    let mut plan = plan(spec, kinds, seed)?;
+    if spec.schedule.is_empty() {
+        plan.adapt(system);
+    }
     Ok(plan)
 }
 

@@ -19,6 +19,7 @@ use workloads::Workload;
 
 pub(crate) use super::checked::check_explorable;
 pub use super::checked::{Checked, check, wanted};
+pub(crate) use super::plan::plan_for;
 pub use super::plan::{fresh_seed, plan};
 
 /// A run that can begin.
@@ -77,8 +78,8 @@ impl Checked {
             progress.note("background: left out, since this system can't be told to write texts");
         }
         let plan = match explorer {
-            Some(_) => super::plan::other_faults(&spec, &kinds, seed)?,
-            None => plan(&spec, &kinds, seed)?,
+            Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,
+            None => plan_for(&spec, &kinds, seed, system.as_ref())?,
         };
         // An exploration needs faulty disks, whatever its other faults are.
         kinds.extend(explorer.as_ref().map(|_| Kind::DiskError));

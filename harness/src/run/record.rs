@@ -26,6 +26,7 @@ impl Prepared {
             .map(|checker| checker.name())
             .chain(self.environment.iter().flat_map(|_| server_checks::CHECKS))
             .chain(self.environment.iter().map(|_| super::recovery::CHECK))
+            .chain(self.backups().map(|_| super::backups::CHECK))
             .map(str::to_owned)
             .collect();
         let mut host = BTreeMap::new();

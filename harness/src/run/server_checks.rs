@@ -9,7 +9,7 @@ use super::prepare::Prepared;
 use super::recovery::events::{self, Event, EventKind};
 use super::server_logs::ServerLogs;
 use super::suspect::{Evidence, Fault};
-use super::{client_errors, recovery, replicas};
+use super::{backups, client_errors, recovery, replicas};
 use crate::exit::Result;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
@@ -123,6 +123,10 @@ pub fn judge(
             recovery::verdict::status(&events, &injected),
         ),
         (replicas::CHECK, replicas::judge(folder, history, &events)),
+        (
+            backups::CHECK,
+            expected(backups::CHECK).then(|| backups::check(folder, faults)),
+        ),
         (CLIENTS, doubt(&run.misunderstood)),
         (HELPERS, doubt(&helpers)),
         (

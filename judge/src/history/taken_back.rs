@@ -1,4 +1,4 @@
-//! Histories of systems that came back from an archive, which is always a little behind.
+//! Histories of systems that came back from an archive or a backup, which is always a little behind.
 //!
 //! What was acknowledged last may be gone then, and that is no violation as long as the archive was known to be so far
 //! behind. To a judge it is as if the clients had never been answered in that time: what they wrote may have happened or not,
@@ -13,8 +13,11 @@ use std::ops::Range;
 /// Nanoseconds from a server's own account of its archive to the moment at which it was asked, at the most.
 const LATE: u64 = 50_000_000;
 
-/// The times whose answers each fault may have taken back: from what the archive lacked, by the leader's last word before
-/// the fault, until servers were started again.
+/// The key in a fault's proof that has the time at which the restored backup began, in nanoseconds.
+pub const BACKUP_BEGAN: &str = "backup_began";
+
+/// Returns the intervals whose acknowledged writes each fault may have lost. They begin with the restored backup, or where the
+/// archive ended by the leader's last report, and they end with the start of the restore.
 pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
     let of = |id: u32, step: Step| {
         let mut records = faults.iter();
@@ -27,10 +30,15 @@ pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
     });
     let span = |lost: &FaultRecord| {
         let told = samples.iter().filter(|sample| sample.time <= lost.time);
-        let (time, lag_ms) = told
+        let archived = told
             .filter_map(|sample| Some((sample.time, sample.archive_lag_ms?)))
-            .max_by_key(|(time, _)| *time)?;
-        let from = time.saturating_sub(lag_ms * 1_000_000 + LATE);
+            .max_by_key(|(time, _)| *time)
+            .map(|(time, lag_ms)| time.saturating_sub(lag_ms * 1_000_000 + LATE));
+        let backed_up = lost
+            .proof
+            .get(BACKUP_BEGAN)
+            .and_then(|began| began.as_u64());
+        let from = backed_up.or(archived)?;
         let until = of(lost.fault, Step::Heal).map_or(u64::MAX, |heal| heal.time);
         Some(from..until)
     };

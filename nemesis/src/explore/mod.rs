@@ -41,6 +41,8 @@ named! {
         Maintenance = "maintenance",
         /// It has been away for so long that it should need a snapshot from the leader.
         CatchUp = "catch-up",
+        /// It has lost its data, and is joining the cluster again.
+        Join = "join",
         /// It is starting after a crash.
         Recovery = "recovery",
     }

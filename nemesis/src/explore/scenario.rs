@@ -21,6 +21,8 @@ pub(crate) enum Scenario {
     Maintenance,
     /// A server reaches a site while another one is out of the cluster.
     Membership,
+    /// A follower is wiped, and reaches a site while it joins the cluster again.
+    Rejoin,
     /// A fault that is not aimed at any site.
     OtherFault,
     /// The cluster is left alone for a while, so that slow timers fire. Only rare sites are armed.
@@ -33,7 +35,7 @@ impl Scenario {
         match self {
             Self::Steady => 16,
             Self::CatchUp => 12,
-            Self::Maintenance | Self::Membership => 3,
+            Self::Maintenance | Self::Membership | Self::Rejoin => 3,
             Self::OtherFault => 2,
             Self::Idle => 1,
         }

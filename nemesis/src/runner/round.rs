@@ -2,11 +2,13 @@
 //!
 //! Each episode injects its faults, waits until the servers have recovered and their data are checked, and then brings damage
 //! to light that may still be hidden. `chain` injects at crash points, `window` waits for them, `absence` leaves a follower
-//! behind and `membership` removes one. Every fault is also written down as a schedule, which repeats it without the explorer.
+//! behind, `membership` removes one and `rejoin` wipes one.
+//! Every fault is also written down as a schedule, which repeats it without the explorer.
 
 mod absence;
 mod chain;
 mod membership;
+mod rejoin;
 mod window;
 
 use super::injection::Injection;
@@ -99,6 +101,7 @@ impl<'r, 'a> Round<'r, 'a> {
                 Scenario::CatchUp => self.catch_up(view).await?,
                 Scenario::Maintenance => self.maintenance(view).await?,
                 Scenario::Membership => self.membership(view).await?,
+                Scenario::Rejoin => self.rejoin(view).await?,
                 Scenario::OtherFault => self.other_fault(other_faults.next(), view).await?,
             };
             let victim = self.lose_unsynced_files(victim).await?;
@@ -129,6 +132,7 @@ impl<'r, 'a> Round<'r, 'a> {
             possible.extend((!self.run.plan.faults.is_empty()).then_some(Scenario::OtherFault));
             possible
                 .extend((self.run.plan.count(Kind::Members) > 0).then_some(Scenario::Membership));
+            possible.extend((self.run.plan.count(Kind::Wipe) > 0).then_some(Scenario::Rejoin));
             possible.push(Scenario::Idle);
         }
         state.scenarios.next(&possible)
@@ -279,7 +283,9 @@ impl<'r, 'a> Round<'r, 'a> {
     async fn verify(&self) -> Result<bool> {
         let (run, began) = (self.run, Instant::now());
         // Nothing is verified while a member is missing.
-        if (run.unhealed.lock().iter()).any(|left| left.fault.kind == Kind::Members) {
+        if (run.unhealed.lock().iter())
+            .any(|left| matches!(left.fault.kind, Kind::Members | Kind::Wipe))
+        {
             return Ok(false);
         }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();

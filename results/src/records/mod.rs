@@ -1,5 +1,6 @@
 //! What is kept, and where: the folders of runs, suites, sweeps and tunings, and the lines that grow in them.
 
+pub mod backups;
 pub mod campaign;
 pub mod diagnosis;
 pub mod explore;

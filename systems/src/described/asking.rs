@@ -4,9 +4,9 @@ use super::answer::ServerAnswer;
 use super::ask::{Ask, Connections};
 use super::status::{Told, Words};
 use super::template::Names;
-use super::{Described, OnNode, description, lines};
+use super::{Described, OnNode, description, lines, members};
 use crate::request::connect;
-use crate::{Admin, Error, Monitor, Result, ServerStatus};
+use crate::{Admin, Error, Monitor, RemovedMember, Result, ServerStatus};
 use async_trait::async_trait;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -115,9 +115,21 @@ impl Described {
         Ok(())
     }
 
+    /// Returns the server that reports to be the leader in the highest term. This also learns the ids of the servers.
+    pub(super) async fn leader(&self, env: &dyn Environment) -> Option<NodeId> {
+        let leading = env.nodes().iter().map(|node| async move {
+            let words = self.words(node.id(), ASK_LIMIT).await.ok()?;
+            let status = self.deployment.translate(node.id(), words);
+            (status.role == "leader").then(|| (status.term, node.id().clone()))
+        });
+        let leading = join_all(leading).await.into_iter().flatten().rev();
+        leading.max_by_key(|(term, _)| *term).map(|(_, node)| node)
+    }
+
     /// What keeps the cluster from serving; nothing when every server is ready.
     pub(super) async fn why_not_ready(&self, env: &dyn Environment) -> Option<String> {
-        let ids = || env.nodes().iter().map(|node| node.id());
+        let present = self.deployment.present(env);
+        let ids = || present.iter();
         let answers = join_all(ids().map(|id| self.ask_ready(id, ASK_LIMIT))).await;
         ids()
             .zip(answers)
@@ -183,12 +195,7 @@ impl Admin for Described {
             return Err(self.can_t("hand over"));
         };
         let env = self.deployment.env()?;
-        let asked = env.nodes().iter().map(|node| async move {
-            let words = self.words(node.id(), ASK_LIMIT).await.ok()?;
-            let status = self.deployment.translate(node.id(), words);
-            (status.role == "leader").then(|| node.id().clone())
-        });
-        let leader = join_all(asked).await.into_iter().flatten().next();
+        let leader = self.leader(env.as_ref()).await;
         let leader = leader.ok_or_else(|| Error::Failed("no server leads".into()))?;
         let mut ids = env.nodes().iter().map(|node| node.id());
         let heir = to.or(ids.find(|id| **id != leader)).cloned();
@@ -204,15 +211,39 @@ impl Admin for Described {
         }
     }
 
-    async fn remove_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
-        Err(self.can_t("change its members"))
-    }
-
-    async fn add_member(&self, _node: &NodeId, _limit: Duration) -> Result<()> {
-        Err(self.can_t("change its members"))
+    fn transfers_leadership(&self) -> bool {
+        self.description.server.transfer.is_some()
     }
 
     fn changes_members(&self) -> bool {
-        false
+        self.extensions.members.is_some()
+    }
+
+    async fn remove_member(&self, node: &NodeId, limit: Duration) -> Result<()> {
+        let steps = Some(&members::section(self)?.remove);
+        self.perform_for(node, "members.remove", steps, limit).await
+    }
+
+    async fn register_member(&self, node: &NodeId, timeout: Duration) -> Result<()> {
+        let steps = Some(&members::section(self)?.add);
+        self.perform_for(node, "members.add", steps, timeout).await
+    }
+
+    async fn add_member(&self, node: &NodeId, limit: Duration) -> Result<()> {
+        let steps = Some(&members::section(self)?.promote);
+        self.perform_for(node, "members.promote", steps, limit)
+            .await
+    }
+
+    async fn members(&self, except: &NodeId) -> Result<Option<Vec<NodeId>>> {
+        members::list(self, except).await.map(Some)
+    }
+
+    fn removed_member(&self) -> RemovedMember {
+        if members::section(self).is_ok_and(|members| members.keeps_data) {
+            RemovedMember::KeepsData
+        } else {
+            RemovedMember::LosesData
+        }
     }
 }

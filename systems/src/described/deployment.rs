@@ -30,6 +30,8 @@ pub(super) struct State {
     pub(super) prepared: BTreeSet<NodeId>,
     /// Those whose data was removed: they join a cluster that exists.
     pub(super) wiped: BTreeSet<NodeId>,
+    /// The node that the cluster has formed without, until it joins.
+    pub(super) absent: Option<NodeId>,
     /// When each node's server was last started.
     pub(super) started: BTreeMap<NodeId, Instant>,
     /// The server that said last that it leads.
@@ -109,7 +111,24 @@ impl Deployment {
             env,
             number: position + 1,
             target: None,
+            leader: None,
+            values: BTreeMap::new(),
         })
+    }
+
+    /// Returns the nodes that the servers are to know of.
+    pub fn present(&self, env: &dyn Environment) -> Vec<NodeId> {
+        let state = self.state.lock();
+        let all = env.nodes().iter().map(|node| node.id().clone());
+        all.filter(|id| state.absent.as_ref() != Some(id)).collect()
+    }
+
+    /// Forgets the servers, whose successors will form a new cluster.
+    pub fn forget_cluster(&self) {
+        let mut state = self.state.lock();
+        state.wiped.clear();
+        state.names.clear();
+        (state.leads, state.absent) = (None, None);
     }
 
     /// A server's status with servers called by the names of their nodes.
@@ -120,6 +139,8 @@ impl Deployment {
         } = words;
         let mut state = self.state.lock();
         if let Some(own) = own {
+            // A server that has been replaced has a new id.
+            state.names.retain(|_, node| node != id);
             state.names.insert(own, id.clone());
         }
         let node_of = |name: String| {

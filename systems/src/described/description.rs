@@ -274,7 +274,10 @@ impl Description {
         let wrong = |error: text::yaml::Error| Error::Setting(error.to_string());
         let document = Document::new(text, origin).map_err(wrong)?;
         let extensions::Core(mut description) = document.read().map_err(wrong)?;
-        Extensions::parse(text, origin)?;
+        let extensions = Extensions::parse(text, origin)?;
+        if let Some(backup) = &extensions.backup {
+            backup.add_settings(&mut description.settings);
+        }
         description.text = text.to_owned();
         if let Some(maelstrom) = &description.maelstrom
             && description.server.start.is_empty()
@@ -287,7 +290,7 @@ impl Description {
             .settings
             .values_mut()
             .for_each(|setting| setting.complete("."));
-        match description.check() {
+        match (description.check()).and_then(|()| description.check_extensions(&extensions)) {
             Ok(()) => Ok(description),
             Err((path, problem)) => {
                 let nearest = path.rsplit_once('.').map_or("", |(parent, _)| parent);

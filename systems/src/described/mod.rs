@@ -13,20 +13,24 @@
 //! | [`by_hand`] | operations as commands of the store's own client |
 //! | `lines` | a client program in any language |
 //! | `asking`, `status` | requests that are no operations; what servers say of themselves |
-//! | [`upkeep`] | what operators do regularly |
+//! | `steps`, `command` | an operator's procedure as a list of requests and commands; one command on a node |
+//! | [`upkeep`], `snapshots`, `members`, `backups` | the sections that consist of such procedures |
 
 mod answer;
 pub mod ask;
 mod asking;
+mod backups;
 mod body;
 pub mod by_hand;
 mod client;
+mod command;
 mod deployment;
 pub mod description;
 mod helpers;
 mod installation;
 mod jar;
 mod lines;
+mod members;
 mod on_node;
 pub mod operations;
 mod placed;
@@ -34,7 +38,9 @@ mod placeholders;
 mod programs;
 mod redis;
 pub mod shipped;
+mod snapshots;
 mod status;
+mod steps;
 mod subscription;
 pub mod template;
 pub mod upkeep;
@@ -45,8 +51,8 @@ pub use programs::{add_imports, join, named_files};
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
 use crate::{
-    Admin, Client, Error, Guarantees, Interval, IntervalSetting, Monitor, Processes, Releases,
-    Result, Servers, SettingDoc, System, USUALLY_ANSWERS, Unit,
+    Admin, Backups, Client, Error, Guarantees, Interval, IntervalSetting, Monitor, Processes,
+    Releases, Result, Servers, SettingDoc, Snapshots, System, USUALLY_ANSWERS, Unit,
 };
 use ask::Ask;
 use async_trait::async_trait;
@@ -54,7 +60,7 @@ use checker::Op;
 pub(crate) use on_node::OnNode;
 
 use deployment::Deployment;
-use description::{Addresses, Means};
+use description::{Addresses, Extensions, Means};
 use installation::Installation;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -72,6 +78,8 @@ const FORM_LIMIT: Duration = Duration::from_secs(10);
 /// See the module.
 pub struct Described {
     description: &'static Description,
+    extensions: Extensions,
+    catalog: backups::Catalog,
     program: PathBuf,
     /// What the results say was tested.
     tested: Option<PathBuf>,
@@ -138,6 +146,8 @@ impl Described {
         let named = description.server_program(&settings);
         Ok(Self {
             description,
+            extensions: description.extensions(),
+            catalog: backups::Catalog::default(),
             releases: Releases::of(&named.unwrap_or_default()),
             processes: Processes::of(&description.system),
             deployment: Deployment {
@@ -281,6 +291,7 @@ impl System for Described {
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {
         self.processes.clear();
         self.formed.store(false, Ordering::Relaxed);
+        self.catalog.clear();
         for node in env.nodes() {
             node.make_folder(node.dir()).await?;
             if self.shares_folder() {
@@ -344,10 +355,14 @@ impl System for Described {
         let Description {
             client, maelstrom, ..
         } = self.description;
-        Ok(match (client, maelstrom) {
+        let client: Box<dyn Client> = match (client, maelstrom) {
             (_, Some(maelstrom)) => Box::new(MaelstromClient::new(maelstrom.workload, names)),
             (Some(_), None) => Box::new(lines::LinesClient::new(Arc::clone(&self.clients), names)),
             (None, None) => Box::new(client::RequestClient::new(self.description, names)?),
+        };
+        Ok(match self.extensions.backup {
+            Some(_) => self.catalog.gate(client),
+            None => client,
         })
     }
 
@@ -360,11 +375,15 @@ impl System for Described {
     }
 
     fn admin(&self) -> Option<&dyn Admin> {
-        self.description
-            .server
-            .transfer
-            .as_ref()
-            .map(|_| self as &dyn Admin)
+        (self.transfers_leadership() || self.changes_members()).then_some(self)
+    }
+
+    fn snapshots(&self) -> Option<&dyn Snapshots> {
+        self.extensions.snapshots.is_some().then_some(self)
+    }
+
+    fn backups(&self) -> Option<&dyn Backups> {
+        self.extensions.backup.is_some().then_some(self)
     }
 
     fn misunderstood(&self) -> Vec<String> {
@@ -444,6 +463,30 @@ impl Servers for Described {
     async fn wipe(&self, id: &NodeId) -> Result<()> {
         self.processes.check_none(id, "removed")?;
         self.deployment.on(id)?.wipe().await
+    }
+
+    fn rejoins_empty(&self) -> bool {
+        self.extensions.rejoins_empty()
+    }
+
+    async fn prepare_empty(&self, id: &NodeId, timeout: Duration) -> Result<()> {
+        members::prepare_empty(self, id, timeout).await
+    }
+
+    async fn finish_rejoin(&self, id: &NodeId, timeout: Duration) -> Result<()> {
+        let steps = self.extensions.wipe.as_ref().map(|wipe| &wipe.finish);
+        self.perform_for(id, "wipe.finish", steps, timeout).await
+    }
+
+    fn can_join_late(&self) -> bool {
+        self.extensions.members.is_some() || self.rejoins_empty()
+    }
+
+    fn leave_out(&self, id: &NodeId) -> Result<()> {
+        let mut state = self.deployment.state.lock();
+        state.wiped.insert(id.clone());
+        state.absent = Some(id.clone());
+        Ok(())
     }
 
     fn releases(&self) -> Option<&Releases> {

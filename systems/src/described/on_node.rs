@@ -6,17 +6,14 @@ use super::description::{Addresses, Of, User};
 use super::programs::{find, search_path};
 use super::template::{Name, Names, Template};
 use crate::maelstrom;
-use crate::{Error, Result, data_folder, last_words};
+use crate::{Error, Result, data_folder};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use testbed::{Environment, Node, NodeId, ProcessState, Program};
-
-/// Of one command that prepares a node.
-const PREPARE_LIMIT: Duration = Duration::from_secs(60);
+use testbed::{Environment, Node, NodeId, Program};
 
 /// For how long counters that a server tells are taken as they were.
 const RECENT: Duration = Duration::from_secs(1);
@@ -37,8 +34,11 @@ pub struct OnNode {
     pub(super) env: Arc<dyn Environment>,
     pub(super) node: Arc<dyn Node>,
     pub(super) number: usize,
-    /// Who is to lead, for orders that name it.
+    /// The node that a request is about, with its server's id.
     pub(super) target: Option<(NodeId, String)>,
+    pub(super) leader: Option<NodeId>,
+    /// Further placeholders of a procedure, such as `{value}`.
+    pub(super) values: BTreeMap<&'static str, String>,
 }
 
 impl OnNode {
@@ -81,7 +81,7 @@ impl OnNode {
         state.answers.retain(|(node, _), _| node != self.node.id());
     }
 
-    /// For an order that names who is to lead.
+    /// Gives `{target}` a value.
     pub fn with_target(mut self, target: Option<NodeId>) -> Self {
         self.target = target.map(|node| {
             let state = self.deployment.state.lock();
@@ -152,49 +152,6 @@ impl OnNode {
         Ok(())
     }
 
-    /// Runs a command on the node to its end.
-    pub(super) async fn run(&self, words: &[String]) -> Result<()> {
-        self.run_outside(&self.placed(words.to_vec(), None)?, &words.join(" "))
-            .await
-    }
-
-    /// The same with the programs of the node's machine. An error calls it `shown`.
-    pub(super) async fn run_outside(&self, words: &[String], shown: &str) -> Result<()> {
-        let (id, dir) = (self.node.id(), self.node.dir());
-        let (log, code) = (dir.join("prepare.log"), dir.join("prepare.code"));
-        // Its exit code is not told by the node: a shell writes it down.
-        let script = r#"code=$0; "$@"; echo $? > "$code""#;
-        let mut args = vec![
-            "-c".to_owned(),
-            script.to_owned(),
-            code.display().to_string(),
-        ];
-        args.extend_from_slice(words);
-        let program = self.as_user(Program {
-            path: "/bin/sh".into(),
-            args,
-            env: self.environment()?,
-            log: log.clone(),
-        });
-        let process = self.node.spawn(&program).await?;
-        let told = self.deployment.description.server.answers_within;
-        let limit = told.map_or(PREPARE_LIMIT, |within| within.0.max(PREPARE_LIMIT));
-        self.node
-            .await_state(&process, ProcessState::Gone, limit)
-            .await?;
-        let code = self.node.read(&code, None, 16).await?;
-        match String::from_utf8_lossy(&code).trim() {
-            "0" => Ok(()),
-            code => Err(Error::Failed(format!(
-                "{id}: `{shown}` ended with {code}; its log {} ends:\n{}",
-                log.display(),
-                last_words::of(&String::from_utf8_lossy(
-                    &self.node.read(&log, None, last_words::BYTES).await?
-                ))
-            ))),
-        }
-    }
-
     /// What runs on this node: the server, and its helpers in the same process group.
     pub fn server_program(&self, program: &Path) -> Result<Program> {
         let description = self.deployment.description;
@@ -252,7 +209,7 @@ impl OnNode {
     }
 
     /// Of what the node starts. A container has its own.
-    fn environment(&self) -> Result<Vec<(String, String)>> {
+    pub(super) fn environment(&self) -> Result<Vec<(String, String)>> {
         let server = &self.deployment.description.server;
         let installation = &self.deployment.installation;
         if installation.image.is_some() {
@@ -266,7 +223,7 @@ impl OnNode {
 
     /// The program as the description wants it run. Some servers refuse to be root, which in namespaces everybody is. They
     /// mostly detach their processes, too, which therefore get a process namespace that ends with the program.
-    fn as_user(&self, mut program: Program) -> Program {
+    pub(super) fn as_user(&self, mut program: Program) -> Program {
         let installation = &self.deployment.installation;
         if self.deployment.description.server.user == User::Ordinary && installation.image.is_none()
         {
@@ -313,6 +270,8 @@ impl OnNode {
         }
         let list = server.lists.get(name)?;
         let peers = self.env.nodes().iter().enumerate();
+        let present = self.deployment.present(self.env.as_ref());
+        let peers = peers.filter(|(_, peer)| present.contains(peer.id()));
         let peers = peers.filter(|(_, peer)| list.of == Of::All || peer.id() != self.node.id());
         let texts = peers.map(|(i, peer)| {
             let with_peer = |name: &Name| match (name.name.as_str(), name.port) {
@@ -325,6 +284,27 @@ impl OnNode {
             list.each.fill(&with_peer).ok()
         });
         Some(texts.collect::<Option<Vec<_>>>()?.join(&list.join))
+    }
+
+    /// Resolves `{target...}` and `{leader...}`.
+    fn other_node(&self, name: &Name) -> Option<String> {
+        let (role, field) = name.name.split_once('.').unwrap_or((&name.name, ""));
+        let id = match role {
+            "target" => &self.target.as_ref()?.0,
+            "leader" => self.leader.as_ref()?,
+            _ => return None,
+        };
+        let (number, node) = (1..)
+            .zip(self.env.nodes())
+            .find(|(_, node)| node.id() == id)?;
+        Some(match (field, name.port) {
+            ("", None) => id.to_string(),
+            ("", Some(port)) => self.route(node.as_ref(), port).to_string(),
+            ("addr", None) => node.addr().to_string(),
+            ("number", None) => format!("{number}"),
+            ("id", None) if role == "target" => self.target.as_ref()?.1.clone(),
+            _ => return None,
+        })
     }
 
     /// Where this server reaches a port of another.
@@ -341,6 +321,11 @@ impl Names for OnNode {
     fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
         let path = |path: PathBuf| Cow::Owned(path.display().to_string());
         let dir = || self.node.dir().to_owned();
+        let count = || self.deployment.present(self.env.as_ref()).len();
+        let of_procedure = self.values.get(name.name.as_str()).cloned();
+        if let Some(value) = of_procedure.or_else(|| self.other_node(name)) {
+            return Some(value.into());
+        }
         Some(match (name.name.as_str(), name.port) {
             ("node", None) => self.node.id().as_str().into(),
             ("number", None) => self.number.to_string().into(),
@@ -351,9 +336,9 @@ impl Names for OnNode {
                 self.route(first, port).to_string().into()
             }
             ("first.addr", None) => self.env.nodes()[0].addr().to_string().into(),
-            ("count", None) => self.env.nodes().len().to_string().into(),
-            ("others", None) => (self.env.nodes().len() - 1).to_string().into(),
-            ("majority", None) => (self.env.nodes().len() / 2 + 1).to_string().into(),
+            ("count", None) => count().to_string().into(),
+            ("others", None) => (count() - 1).to_string().into(),
+            ("majority", None) => (count() / 2 + 1).to_string().into(),
             ("port", None) => self.deployment.description.port.to_string().into(),
             ("dir", None) => path(dir()),
             ("data", None) => path(data_folder(self.node.as_ref())),
@@ -367,8 +352,6 @@ impl Names for OnNode {
                 true => "existing".into(),
                 false => "new".into(),
             },
-            ("target", None) => self.target.as_ref()?.0.as_str().into(),
-            ("target.id", None) => self.target.as_ref()?.1.as_str().into(),
             (other, None) => match other.strip_prefix("set.") {
                 Some(key) => self.deployment.settings.lock().get(key)?.clone().into(),
                 None => self.text(other)?.into(),

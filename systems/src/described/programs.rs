@@ -58,6 +58,16 @@ pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template
         .chain(asks.map(|ask| &ask.command))
 }
 
+/// Returns the commands that only some faults run. Their programs need not be installed for other runs.
+fn procedure_commands(description: &Description) -> Vec<Vec<Template>> {
+    let extensions = description.extensions();
+    let steps = extensions
+        .procedures()
+        .into_iter()
+        .flat_map(|(_, steps)| steps);
+    steps.map(|step| step.command.clone()).collect()
+}
+
 /// In an [`outline`]: the description's folder, and what only a node knows.
 pub const HERE: &str = "\u{1}";
 const UNKNOWN: &str = "\0";
@@ -99,7 +109,9 @@ pub fn of_nodes(
     settings: &BTreeMap<String, String>,
 ) -> Result<BTreeSet<PathBuf>> {
     let server = &description.server;
+    let procedures = procedure_commands(description);
     let texts = commands(description)
+        .chain(&procedures)
         .flatten()
         .chain(server.texts_on_node())
         .chain(&server.jar);
@@ -161,9 +173,13 @@ pub fn own_files<'a>(
 }
 
 /// All commands of a description, with those of their words that are the same on every node and whether each is the program.
-fn words(description: &Description, settings: &BTreeMap<String, String>) -> Vec<(bool, String)> {
+fn words(
+    description: &Description,
+    settings: &BTreeMap<String, String>,
+    more: &[Vec<Template>],
+) -> Vec<(bool, String)> {
     let client = description.client.iter().map(|client| &client.program);
-    let commands = commands(description).chain(client);
+    let commands = commands(description).chain(client).chain(more);
     let words = commands.flat_map(|command| command.iter().enumerate());
     // Relative, so that these files count as the description's own.
     let names = |name: &Name| match name.name.as_str() {
@@ -178,7 +194,7 @@ fn words(description: &Description, settings: &BTreeMap<String, String>) -> Vec<
 /// The store itself, if all programs and Java archives are there that a description runs: that Java is says nothing.
 pub fn installed(description: &Description) -> Result<PathBuf> {
     let mut store = program(description, &description.settle(&BTreeMap::new())?)?;
-    for (is_program, word) in words(description, &BTreeMap::new()) {
+    for (is_program, word) in words(description, &BTreeMap::new(), &[]) {
         for part in word
             .split(':')
             .filter(|part| is_program || part.ends_with(".jar"))
@@ -199,7 +215,7 @@ pub fn named_files(
     settings: &BTreeMap<String, String>,
 ) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
-    for (is_program, word) in words(description, settings) {
+    for (is_program, word) in words(description, settings, &procedure_commands(description)) {
         if is_program && !word.contains('/') {
             files.extend(find(&word, &description.folder, &description.server.paths));
             continue;

@@ -1,17 +1,15 @@
 //! What operators do regularly to keep a store in shape: compaction, defragmentation, vacuum.
 
-use super::answer::plain;
 use super::ask::{Ask, Several};
 use super::description::Within;
-use super::template::{Check, Name, Names, Template};
-use super::{Described, OnNode};
-use crate::{Error, Result};
+use super::template::{Check, Template};
+use super::{Described, OnNode, steps};
+use crate::{Result, Servers};
 use serde::Deserialize;
-use std::borrow::Cow;
 use std::time::Duration;
 
-/// Of one request.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Minimum timeout of one step.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One task.
 #[derive(Clone, Debug, Deserialize)]
@@ -50,17 +48,7 @@ impl Upkeep {
         {
             return Err("`every` must be 1s at least".into());
         }
-        let mut has_value = false;
-        for request in &self.requests.0 {
-            request.check(&|name| match (name.name.as_str(), has_value) {
-                ("value", true) => Ok(()),
-                ("value", false) => {
-                    Err("`{value}` needs a request before it that reads a `value`".into())
-                }
-                _ => known(name),
-            })?;
-            has_value |= request.value.is_some();
-        }
+        steps::check(&self.requests.0, known)?;
         self.command.iter().try_for_each(|word| word.check(known))
     }
 
@@ -68,7 +56,7 @@ impl Upkeep {
         let mut failed = Ok(());
         for node in system.deployment.env()?.nodes() {
             let names = system.deployment.on(node.id())?;
-            match self.perform_on(system, &names).await {
+            match self.perform_on(system, names).await {
                 Ok(()) if self.servers == Where::One => return Ok(()),
                 done => failed = failed.and(done),
             }
@@ -76,29 +64,14 @@ impl Upkeep {
         failed
     }
 
-    async fn perform_on(&self, system: &Described, node: &OnNode) -> Result<()> {
-        let failed = |why: String| Error::Failed(format!("{}: {why}", node.node().id()));
-        let mut value = None;
-        for request in &self.requests.0 {
-            let names = |name: &Name| match name.name.as_str() {
-                "value" => value.clone(),
-                _ => node.owned(name),
-            };
-            let answer = system
-                .send(request, node, &names, LIMIT)
-                .await
-                .map_err(failed)?;
-            if !request.done(&answer, &names) {
-                return Err(failed(answer.in_short()));
-            }
-            if let Some(place) = &request.value {
-                value = plain(&place.read(&answer).map_err(failed)?).map(Cow::into_owned);
-            }
-        }
-        match self.command.is_empty() {
-            true => Ok(()),
-            false => node.run(&node.command(&self.command, "upkeep")?).await,
-        }
+    async fn perform_on(&self, system: &Described, node: OnNode) -> Result<()> {
+        let command = (!self.command.is_empty()).then(|| Ask {
+            command: self.command.clone(),
+            ..Ask::default()
+        });
+        let steps = Vec::from_iter(self.requests.0.iter().cloned().chain(command));
+        let timeout = TIMEOUT.max(system.answers_within());
+        Ok(system.perform(node, "upkeep", &steps, timeout).await?)
     }
 }
 

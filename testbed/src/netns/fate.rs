@@ -19,6 +19,7 @@ pub(super) struct Link {
     delay_ns: AtomicU64,
     jitter_ns: AtomicU64,
     passed: AtomicU64,
+    bytes: AtomicU64,
     stopped: AtomicU64,
     lost: AtomicU64,
     doubled: AtomicU64,
@@ -116,6 +117,15 @@ impl Link {
             self.stopped.fetch_add(1, Relaxed);
         }
         cut
+    }
+
+    /// Returns the total size of the frames that were sent on.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Relaxed)
+    }
+
+    pub fn count_bytes(&self, bytes: usize) {
+        self.bytes.fetch_add(bytes as u64, Relaxed);
     }
 
     pub fn count_passed(&self) {

@@ -316,6 +316,10 @@ impl Network for Fabric {
         Ok(())
     }
 
+    fn bytes_carried(&self, from: &NodeId, to: &NodeId) -> Option<u64> {
+        self.link(from, to).ok().map(Link::bytes)
+    }
+
     fn held(&self, from: &NodeId, to: &NodeId) -> u64 {
         self.link(from, to).map_or(0, Link::held)
     }

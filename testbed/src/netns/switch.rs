@@ -256,6 +256,7 @@ impl<'a> Forwarding<'a> {
         let link = self.link(from, to);
         // Counted first, so that whoever saw the packet arrive also sees it counted.
         link.count_passed();
+        link.count_bytes(frame.len());
         if send(socket, frame, MsgFlags::MSG_DONTWAIT).is_err() {
             link.count_refused();
         }

@@ -69,6 +69,13 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     let is_possible = |phase: &Phase| match phase {
         Phase::Maintenance => !system.maintenance().is_empty(),
         Phase::CatchUp => spec.nodes >= 3,
+        Phase::Join => {
+            let rejoins = system
+                .servers()
+                .is_some_and(|servers| servers.rejoins_empty());
+            spec.nodes >= 3
+                && (rejoins || system.admin().is_some_and(|admin| admin.changes_members()))
+        }
         _ => true,
     };
     let mut header = Exploration::default();

@@ -16,7 +16,7 @@ use systems::{IntervalSetting, Unit};
 use testbed::disk::Filesystem;
 
 /// The other faults of a spec that names none. Those that damage data or need an archive are left to the user.
-const OTHER_FAULTS: [Kind; 8] = [
+const OTHER_FAULTS: [Kind; 9] = [
     Kind::Kill,
     Kind::Pause,
     Kind::Partition,
@@ -25,6 +25,7 @@ const OTHER_FAULTS: [Kind; 8] = [
     Kind::SlowLink,
     Kind::DiskSlow,
     Kind::Hold,
+    Kind::Wipe,
 ];
 /// Seconds of writes between two snapshots, in tenths. Rounds take these in turn: short intervals reach the points of a
 /// snapshot sooner, and long ones keep damage from being repaired by the next.
@@ -65,6 +66,11 @@ pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
         return Err(Failure::usage(
             "upgrade_to: an exploration cannot upgrade servers. Use `shakedown test` for that",
         ));
+    }
+    if let Some(name) = spec.nemesis.iter().find(|name| *name == Kind::Join.name()) {
+        return Err(Failure::usage(format!(
+            "nemesis: an exploration begins with a whole cluster, so it cannot have `{name}`. With `wipe`, it crashes servers while they join"
+        )));
     }
     spec.set_filesystem(spec.filesystem().or(Some(Filesystem::Ordered)));
     spec.quiet = Span(Duration::ZERO);

@@ -22,7 +22,8 @@ pub fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
     let mut spec = Spec::read(&folder.spec())?;
     spec.seed = Some(run.seed);
     let checked = prepare::check(spec.clone(), binary.clone())?;
-    spec.schedule = prepare::plan(&spec, &checked.kinds, run.seed)?.faults;
+    spec.schedule =
+        prepare::plan_for(&spec, &checked.kinds, run.seed, checked.system.as_ref())?.faults;
     if !spec.name.ends_with("-shrink") {
         spec.name.push_str("-shrink");
     }

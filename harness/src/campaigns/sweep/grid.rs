@@ -212,7 +212,7 @@ impl Builder<'_> {
             true => Common::of(&spec, scenario, checked.system.as_ref()),
             false => None,
         };
-        let cell = Cell {
+        let mut cell = Cell {
             number,
             scenario,
             settings: settings.clone(),
@@ -220,6 +220,10 @@ impl Builder<'_> {
             durability: guarantees.durability,
             wanted: 0,
         };
+        cell.interval = cell
+            .backup_interval_s()
+            .map(Interval::Seconds)
+            .or(cell.interval);
         Ok(Point {
             cell,
             spec,

@@ -149,6 +149,9 @@ impl Maker {
             if let Some(repeat) = repeat {
                 repeat.again = judged.recorded.run.repeat.clone();
                 repeat.run = relative.display().to_string();
+                if piece.point.cell.backup_interval_s().is_some() {
+                    repeat.count_backups(&judged.results);
+                }
                 recoveries += repeat.recoveries.len();
                 is_allowed |= results::sweep::is_allowed(&piece.point.cell, repeat);
             }

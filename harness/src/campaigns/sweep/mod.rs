@@ -226,7 +226,11 @@ impl Planner<'_> {
 
     /// Of a task that has a run of its own.
     fn schedule(&self, point: &Point, task: &Task) -> Schedule {
-        let spread = schedule::spread(self.spec, point.cell.interval, self.write_per_s);
+        // A loss must meet backups of every age, however long their interval is.
+        let spread = match point.cell.backup_interval_s() {
+            Some(seconds) => Duration::from_secs_f64(seconds),
+            None => schedule::spread(self.spec, point.cell.interval, self.write_per_s),
+        };
         schedule::schedule(
             self.spec,
             point.cell.scenario,

@@ -160,7 +160,7 @@ impl<'de> Deserialize<'de> for Named {
 }
 
 /// Fields of a test that are a sweep's own to choose.
-const OURS: [&str; 6] = ["nemesis", "schedule", "time", "seed", "name", "fail_fast"];
+pub(crate) const OURS: [&str; 6] = ["nemesis", "schedule", "time", "seed", "name", "fail_fast"];
 
 impl SweepSpec {
     /// Reads a spec; errors name the file, line and column.

@@ -122,6 +122,10 @@ impl<'a> Monitor<'a> {
         // When the load ended.
         let mut finishing: Option<u64> = None;
         loop {
+            // No server is to blame for a backup that cannot be restored.
+            if self.control.is_lost() {
+                return Ok(());
+            }
             let hurry = *self.control.finishing.lock();
             if finishing.is_none() && hurry.is_some() {
                 finishing = Some(self.ctx.clock.now());

@@ -31,6 +31,7 @@ pub struct Control {
     /// The last fault-free period in which all servers had recovered and their data were checked.
     pub(super) verified_period: AtomicU32,
     nemesis_has_finished: AtomicBool,
+    is_lost: AtomicBool,
     /// Set when the load is over; true if the monitor is to hurry because the verdict no longer depends on it.
     pub(super) finishing: Mutex<Option<bool>>,
     /// Turns true when a server is certain not to recover.
@@ -48,6 +49,18 @@ impl Control {
         if has_just_failed {
             *self.postponement.lock() = Some("a server has not returned".into());
         }
+    }
+
+    /// Ends the run, because all data are lost and the restore has failed.
+    pub fn give_up_cluster(&self) {
+        self.is_lost.store(true, Ordering::Relaxed);
+        self.supervisor.abandon();
+        self.failed.send_replace(true);
+    }
+
+    /// Returns whether [`Self::give_up_cluster`] was called.
+    pub fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Relaxed)
     }
 
     /// Returns why the next fault should wait, if it should.

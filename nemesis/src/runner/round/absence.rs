@@ -5,10 +5,10 @@
 
 use super::window::{Window, roles};
 use super::{Round, Victim};
+use crate::catch_up::highest_index;
 use crate::explore::scenario::MAX_ABSENCE;
 use crate::explore::{Action, Role, fault};
 use crate::hold::Packets;
-use crate::lag::highest_index;
 use crate::links::Shape;
 use crate::runner::{Go, SETTLE_PAUSE};
 use crate::snapshots::SnapshotCounter;

@@ -8,6 +8,7 @@ use crate::members::Change;
 use crate::runner::RETRY_LIMIT;
 use crate::{Kind, Result, Target, View};
 use std::time::Duration;
+use systems::RemovedMember;
 use tokio::time::Instant;
 
 /// Time from the removal to the injection, in which snapshots are written, and from the recovery to the member's return, in
@@ -18,7 +19,15 @@ const AFTER_RECOVERY: Duration = Duration::from_millis(700);
 impl Round<'_, '_> {
     pub(super) async fn membership(&self, view: View) -> Result<Option<Victim>> {
         let (run, mut removal) = (self.run, fault(Kind::Members, Target::Follower, 0));
-        removal.variant = Some(Change::RemoveAdd.into());
+        let keeps_data = run.ctx.admin()?.removed_member() != RemovedMember::LosesData;
+        removal.variant = Some(
+            if keeps_data {
+                Change::RemoveAdd
+            } else {
+                Change::Replace
+            }
+            .into(),
+        );
         let Some((removed, injection)) = self.start_on_follower(removal, &view).await? else {
             return Ok(None);
         };

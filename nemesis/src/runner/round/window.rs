@@ -107,6 +107,13 @@ impl Window {
         Self::new(Phase::CatchUp, vec![(node, role)], End::Applied(goal))
     }
 
+    pub fn join(node: NodeId, goal: u64) -> Self {
+        Self {
+            is_degraded: true,
+            ..Self::new(Phase::Join, vec![(node, Role::Server)], End::Applied(goal))
+        }
+    }
+
     /// Returns the window that continues this catch-up after a fault, or `None` if this is no catch-up.
     pub fn continued(&self) -> Option<Self> {
         let End::Applied(goal) = self.end else {

@@ -38,9 +38,15 @@ pub fn overall_reason(
     faults: &[FaultSummary],
 ) -> String {
     for wanted in [Validity::Invalid, Validity::Unknown] {
-        // A server that does not recover explains the failures of most other checks, and any of them explains an outage.
+        // A bad backup or a server that does not recover explains the failures of most other checks, and any of them explains an outage.
         let matching = verdicts.iter().filter(|(_, v)| v.valid == wanted);
-        let rank = |name: &str| (name != "recovery", name == "availability");
+        let rank = |name: &str| {
+            (
+                name != "backups",
+                name != "recovery",
+                name == "availability",
+            )
+        };
         if let Some((name, verdict)) = matching.min_by_key(|(name, _)| rank(name)) {
             return format!("{name}: {}", verdict.reason);
         }
@@ -164,7 +170,10 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
     };
     let plain = lags.filter(|life| returns::images(recorded, lives, life) == 0);
     let plain = plain.map(|life| {
-        let what = if life.healed_proof.contains_key("images_installed") {
+        let what = if life.proof.contains_key("missed_bytes") {
+            "the server caught up, and nothing proved a snapshot transfer; make the store compact its log sooner, or add the \
+             section `snapshots` to its description (docs/membership.md)"
+        } else if life.healed_proof.contains_key("images_installed") {
             "the server caught up but counted no InstallSnapshot; write more, so that appends queued for it cannot \
              close the gap"
         } else {

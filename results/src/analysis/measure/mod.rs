@@ -16,6 +16,7 @@ mod onset;
 mod quantiles;
 mod rejoin;
 mod restoration;
+mod restore;
 mod returns;
 mod rpo;
 mod rto;
@@ -88,7 +89,8 @@ pub struct Ops {
 pub fn measure(recorded: &Recorded) -> Results {
     let lives = faults::lives(recorded);
     let ops = Ops::of(&recorded.history.events);
-    let faults = faults::summaries(recorded, &lives);
+    let mut faults = faults::summaries(recorded, &lives);
+    faults.iter_mut().for_each(restore::complete);
     let mut run = recorded.run.clone();
     run.not_exercised = exercise::not_exercised(recorded, &faults);
     let gates = gates::gates(recorded, &lives, &faults, &ops);

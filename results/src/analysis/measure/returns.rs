@@ -57,7 +57,7 @@ pub(super) fn returns(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLif
     let found = fault
         .targets
         .iter()
-        .filter(|node| told(recorded, node))
+        .filter(|node| told(recorded, node) || fault.healed_proof.contains_key("proved_by"))
         .map(|node| way(recorded, lives, fault, node));
     found.filter(|way| way.images > 0 || expected).collect()
 }

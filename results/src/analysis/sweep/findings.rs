@@ -102,19 +102,20 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         .iter()
         .filter(|one| one.valid == checker::Validity::Unknown);
     let unknown = unknown.unique_by(|one| &one.run).count();
+    let of_checkpoints = !sweep.varies_backups();
     let remarks = [
         (empty > 0).then(|| format!("{empty} cells have no recovery yet: they are empty below.")),
         (few > 0).then(|| format!("{few} cells have fewer recoveries than were wanted.")),
         (wanted < PUBLISHED).then(|| format!(
             "{wanted} recoveries in a cell are a first look: {PUBLISHED} are the least for a curve to publish."
         )),
-        (!missing.is_empty()).then(|| format!("Not calibrated: {missing}. What needs it has no prediction.")),
+        (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. What needs it has no prediction.")),
         (!broken.is_empty()).then(|| format!("{} runs could not be made.", broken.len())),
-        (all_runs > 0).then(|| format!(
+        (of_checkpoints && all_runs > 0).then(|| format!(
             "For {all_runs} settings the bytes of checkpoints are those of all their runs: the controls were too short for a few \
              checkpoints."
         )),
-        (unseen > 0).then(|| format!(
+        (of_checkpoints && unseen > 0).then(|| format!(
             "For {unseen} settings no run was long enough for a checkpoint: what checkpoints cost with them is not known."
         )),
         (as_promised > 0).then(|| format!(
@@ -124,7 +125,10 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         (unknown > 0).then(|| format!("{unknown} runs were judged unknown: their durations are shown all the same.")),
     ];
     let mut remarks = Vec::from_iter(remarks.into_iter().flatten());
-    for chart in charts.iter().filter(|chart| chart.scenario.restarts()) {
+    for chart in charts
+        .iter()
+        .filter(|chart| of_checkpoints && chart.scenario.restarts())
+    {
         remarks.extend(doubt(chart));
     }
     let is_off = |chart: &Chart| chart.fit.replay_r_squared.is_some_and(|r| r < FOLLOWED);

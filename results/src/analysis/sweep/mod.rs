@@ -1,6 +1,7 @@
 //! What the curves of a sweep say: recovery times beside their [predictions](predicted), [losses](loss), [costs](cost)
 //! and a [recommendation](recommend), all in its [`Findings`].
 
+pub(crate) mod backups;
 mod calibrated;
 mod cost;
 mod curves;

@@ -1,5 +1,6 @@
 //! The cheapest setting that meets a target, and why the next cheaper one does not.
 
+use super::backups::BackupCell;
 use super::cost::{Costs, Spread};
 use super::loss::{Loss, Verdict};
 use super::waiting::{Quantile, Summary};
@@ -104,6 +105,14 @@ pub fn recommend(
         let (a, b) = (key(a), key(b));
         a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))
     });
+    // Backups are written by a schedule, so the rarest cost least.
+    let backup_interval = |one: &Judged| {
+        sweep
+            .cell(one.cell)
+            .and_then(Cell::backup_interval_s)
+            .unwrap_or(0.0)
+    };
+    judged.sort_by(|a, b| backup_interval(b).total_cmp(&backup_interval(a)));
     let chosen = match target.is_given() {
         true => judged.iter().position(|one| one.misses.is_empty()),
         false => None,
@@ -169,7 +178,13 @@ fn judge(
         |loss: &Loss| loss.scenario.may_lose() && cells().any(|cell| cell.number == loss.cell);
     let is_alike =
         |loss: &Loss| loss.scenario == Scenario::PowerLoss && loss.durability == control.durability;
-    let lost_own = worst(&is_own);
+    let backups = BackupCell::all(sweep)
+        .into_iter()
+        .filter(|one| one.cell.belongs_to(control));
+    let lost_own = backups
+        .filter_map(|one| one.worst_rpo_s())
+        .chain(worst(&is_own))
+        .reduce(f64::max);
     let lost_s = lost_own.or_else(|| worst(&is_alike));
     let mut judged = Judged {
         cell: control.number,

@@ -1,5 +1,6 @@
 //! From one judged run to what a sweep keeps of it.
 
+use super::backups::RESTORE_PHASES;
 use crate::analysis::measure::{FaultSummary, Recovery, Results, Rto};
 use crate::records::recorded::Recorded;
 use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, Waited};
@@ -52,7 +53,7 @@ fn recovered(
         decisive.map(|(node, _)| node),
     );
     let bytes: u64 = fault.returns.iter().map(|one| one.bytes).sum();
-    Some(Recovered {
+    let recovered = Recovered {
         calm_ms: Some(t0 - calm_since(recorded, all, t0)),
         fault: fault.id,
         service: scenario
@@ -69,6 +70,23 @@ fn recovered(
         replayed_entries: count("replayed_entries"),
         loaded_bytes: count("loaded_bytes"),
         received_bytes: (bytes > 0).then_some(bytes),
+    };
+    let Some(age_ms) = fault.proof.get("backup_age_ms") else {
+        return Some(recovered);
+    };
+    let phases = RESTORE_PHASES
+        .map(str::to_owned)
+        .into_iter()
+        .zip(fault.restore_parts_ms().into_iter().flatten());
+    Some(Recovered {
+        service: Some(
+            rto.first_write_ms
+                .map_or(Waited::LongerThanMs(rto.window_ms), Waited::Ms),
+        ),
+        phases_ms: phases.collect(),
+        age_entries: None,
+        age_ms: age_ms.as_f64(),
+        ..recovered
     })
 }
 

@@ -152,7 +152,7 @@ pub struct Recovered {
     /// Its number in the run.
     pub fault: u32,
     /// Until clients were served again, from the fault's effect; where all servers were hit, from the beginning of
-    /// their restart. `None` if the scenario takes no service away, or it could not be seen.
+    /// their restart; after the restore of a backup, from the loss until the first write. `None` if the scenario takes no service away, or it could not be seen.
     pub service: Option<Waited>,
     /// From the beginning of the restart (or the end of the isolation) until the node, or the slowest of them, had
     /// applied all that was committed when it came back.
@@ -219,7 +219,7 @@ pub struct Cost {
     /// Of the history clients' operations.
     pub p50_ms: Option<f64>,
     pub p99_ms: Option<f64>,
-    /// By all servers.
+    /// By all servers. In a sweep over the backup interval, these two and `checkpoint_ms` count backups.
     pub checkpoints: u64,
     pub checkpoint_bytes: u64,
     /// Bytes of checkpoints for a byte of the pages that had changed between them.

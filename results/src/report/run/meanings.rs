@@ -26,6 +26,9 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
         "replicas" => {
             "After each recovery and at the end, all servers hold the same data in their own copies."
         }
+        "backups" => {
+            "Every backup that reported success restores, holds every write acknowledged before it began, and is a consistent cut."
+        }
         "history" => "The history was written to its end.",
         "bank" => "Every read of all accounts shows the same total.",
         "session" => "Each client sees its own writes, and time never runs backwards for it.",

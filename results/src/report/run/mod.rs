@@ -1,6 +1,7 @@
 //! A run. What matters comes first: the verdict, then how the cluster came back, then the evidence. A definition stands
 //! folded where its number is used.
 
+mod backups;
 mod cursor;
 mod diagnosis;
 mod known;
@@ -43,6 +44,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         bad.then(checks),
         diagnosis::suspect(results).filter(|_| has_drawing),
         doubt.then(gates),
+        backups::section(results),
         Some(recovery::section(results, plots)),
         Some(state::section(results, plots)),
         Some(timeline(plots)),

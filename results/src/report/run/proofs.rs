@@ -3,6 +3,7 @@
 use super::meanings;
 use crate::amounts::{count, duration, optional};
 use crate::analysis::measure::{FaultSummary, Milestone, Recovery, Results, Rto};
+use crate::records::backups::BackupFigures;
 use crate::records::diagnosis::{ClientError, Suspect};
 use crate::records::recorded::Run;
 use crate::report::document::{
@@ -42,6 +43,7 @@ fn check(name: &str, verdict: &Verdict, run: &Run) -> Card {
     let mut details = verdict.details.clone();
     // These have sections of their own.
     details.remove(Suspect::DETAIL);
+    details.remove(BackupFigures::DETAIL);
     if details.remove(ClientError::DETAIL).is_some() {
         details.remove("errors");
     }

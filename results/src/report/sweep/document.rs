@@ -25,23 +25,32 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
         )
         .with("started", &sweep.started)
         .with("seed", sweep.seed);
-    let sections = [
+    let mut sections = vec![
         Section::new("violations", "Violations").say_all(violations(sweep, findings)),
         Section::new("limits", "What limits this").say(Block::List(texts(&findings.remarks))),
-        recommendation(findings),
-        recoveries(findings),
-        changes(findings),
-        losses(sweep, findings),
-        cost(sweep, findings),
-        method(sweep, findings),
     ];
+    let mut subject = "a checkpoint setting";
+    if sweep.varies_backups() {
+        subject = "a backup interval";
+        sections.extend(super::backups::sections(sweep, findings));
+        sections.push(Section::new("method", "Where this was measured").more(machine(sweep)));
+    } else {
+        sections.extend([
+            recommendation(findings),
+            recoveries(findings),
+            changes(findings),
+            losses(sweep, findings),
+            cost(sweep, findings),
+            method(sweep, findings),
+        ]);
+    }
     Document {
         title: format!("Sweep {}", sweep.name),
-        heading: "What a checkpoint setting costs, and what it buys".into(),
+        heading: format!("What {subject} costs, and what it buys").into(),
         said: texts(words::answer(findings)),
         facts,
         commands: vec![("go on with", sweep.resume.clone())],
-        sections: sections.into(),
+        sections,
         footer: footer(env!("CARGO_PKG_VERSION"), &["results.json"]),
         ..Document::default()
     }
@@ -320,10 +329,6 @@ fn method(sweep: &Sweep, findings: &Findings) -> Section {
         .text("figure", |(name, ..)| *name)
         .number("mean (least to most)", |(_, text, _)| text.clone())
         .number("n", |(.., n)| *n);
-    let facts = Facts::default()
-        .with_all(&sweep.machine)
-        .with_any("program", sweep.program.as_ref())
-        .with("shakedown", &sweep.version);
     Section::new("method", "How this is measured")
         .explain(format!(
                 "Predictions come from runs of their own, made before the cells: restart = R + S/B + N/r₁; service after all were \
@@ -336,7 +341,14 @@ fn method(sweep: &Sweep, findings: &Findings) -> Section {
                 duration(sweep.sample_ms)
             ))
         .more(rows)
-        .more(facts)
+        .more(machine(sweep))
+}
+
+fn machine(sweep: &Sweep) -> Facts {
+    Facts::default()
+        .with_all(&sweep.machine)
+        .with_any("program", sweep.program.as_ref())
+        .with("shakedown", &sweep.version)
 }
 
 fn settings(sweep: &Sweep, cell: u32) -> Text {

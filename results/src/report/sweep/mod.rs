@@ -1,5 +1,6 @@
 //! How a sweep is said.
 
+mod backups;
 mod document;
 pub(crate) mod words;
 

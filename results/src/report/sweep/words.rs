@@ -176,7 +176,7 @@ pub fn allowed(loss: &Loss) -> String {
             format!("the last {}", amounts::duration(seconds * 1e3))
         }
         (_, Some(Durability::Checkpointed)) => "all since the last checkpoint".to_owned(),
-        (Scenario::LoseEverything, _) => "what the archive was said to lack".to_owned(),
+        (Scenario::LoseEverything, _) => "what the archive or the backup lacked".to_owned(),
         (_, None) => "not said".to_owned(),
     }
 }

@@ -1,8 +1,9 @@
 //! What a description must satisfy beyond its form: fields that fit together, and names that mean something where they stand.
 
-use super::{Addresses, Ask, Description, Nothing, Of, Template};
+use super::{Addresses, Ask, Description, Extensions, Nothing, Of, Template};
 use crate::described::answer::Place;
 use crate::described::operations::KNOWN;
+use crate::described::steps;
 use crate::described::template::{Check, Name};
 use std::path::Path;
 use text::similar;
@@ -42,7 +43,8 @@ const CLUSTER: [&str; 7] = [
     "first.addr",
 ];
 const PEER: [&str; 3] = ["peer", "peer.number", "peer.addr"];
-const TARGET: [&str; 2] = ["target", "target.id"];
+const TARGET: [&str; 4] = ["target", "target.id", "target.addr", "target.number"];
+const LEADER: [&str; 3] = ["leader", "leader.addr", "leader.number"];
 const OPERATION: [&str; 2] = ["key", "deadline_ms"];
 
 fn at(path: &str, checked: Result<(), String>) -> Checked {
@@ -114,6 +116,35 @@ impl Description {
         }
         self.check_client()?;
         self.check_operations()
+    }
+
+    pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
+        for (path, procedure) in extensions.procedures() {
+            let own: &[&[&str]] = match path {
+                "backup.full" => &[&["backup", "backup.number"]],
+                "backup.incremental" => &[&["backup", "backup.number", "base"]],
+                "backup.restore" | "backup.load" => &[&["backup"]],
+                "snapshots.take" => &[],
+                "wipe.prepare" | "snapshots.stranded.repair" => &[&LEADER],
+                _ => &[&TARGET],
+            };
+            at(path, steps::check(procedure, &self.node_names(own)))?;
+            if self.client.is_none() && procedure.iter().any(|step| !step.client.is_empty()) {
+                return refuse(path, "`client` needs a client program");
+            }
+        }
+        let of = |(path, problem): (&str, String)| (path.to_owned(), problem);
+        if let Some(snapshots) = &extensions.snapshots {
+            snapshots.check().map_err(of)?;
+            texts("snapshots.retains", &snapshots.retains, &self.names(&[]))?;
+        }
+        if let Some(members) = &extensions.members {
+            members.check().map_err(of)?;
+        } else if extensions.wipe.as_ref().is_some_and(|wipe| wipe.replace) {
+            return refuse("wipe.replace", "it needs the section `members`");
+        }
+        let backup = extensions.backup.as_ref();
+        backup.map_or(Ok(()), |backup| backup.check(&self.settings).map_err(of))
     }
 
     fn check_image(&self) -> Checked {

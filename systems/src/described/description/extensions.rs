@@ -4,6 +4,8 @@
 //! therefore read from the same text into [`Extensions`], and hidden from the deserializer of `Description`.
 
 use super::Description;
+use crate::described::ask::Ask;
+use crate::described::{backups, members, snapshots};
 use crate::{Error, Result};
 use serde::Deserialize;
 use serde::de::value::StringDeserializer;
@@ -13,7 +15,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`].
-const SECTIONS: [&str; 1] = ["logs"];
+const SECTIONS: [&str; 5] = ["logs", "snapshots", "members", "wipe", "backup"];
 
 /// The sections of a description that were added after [`Description`] was released.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -21,6 +23,10 @@ const SECTIONS: [&str; 1] = ["logs"];
 #[non_exhaustive]
 pub struct Extensions {
     pub logs: LogRules,
+    pub(crate) snapshots: Option<snapshots::Section>,
+    pub(crate) members: Option<members::Section>,
+    pub(crate) wipe: Option<members::Wipe>,
+    pub(crate) backup: Option<backups::Section>,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
@@ -51,6 +57,31 @@ impl Extensions {
             }
         }
         Ok(extensions)
+    }
+
+    /// Returns whether a server that has lost its data returns by a restart.
+    pub(crate) fn rejoins_empty(&self) -> bool {
+        self.wipe.as_ref().is_some_and(|wipe| !wipe.replace)
+    }
+
+    /// Returns every procedure with its path in the description.
+    pub(crate) fn procedures(&self) -> Vec<(&'static str, &[Ask])> {
+        let snapshots = self
+            .snapshots
+            .iter()
+            .flat_map(snapshots::Section::procedures);
+        let members = self.members.iter().flat_map(members::Section::procedures);
+        let wipe = self.wipe.iter().flat_map(members::Wipe::procedures);
+        let backup = self.backup.iter().flat_map(backups::Section::procedures);
+        snapshots.chain(members).chain(wipe).chain(backup).collect()
+    }
+}
+
+impl Description {
+    /// Returns the sections that are not fields of this struct.
+    pub(crate) fn extensions(&self) -> Extensions {
+        // The text has been checked. That of a description that was built in code is empty.
+        Extensions::parse(&self.text, &self.system).unwrap_or_default()
     }
 }
 

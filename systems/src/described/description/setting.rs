@@ -44,6 +44,33 @@ pub enum Means {
 }
 
 impl Setting {
+    /// Returns a setting that shakedown adds to a description: a number within bounds, or else one of some choices.
+    pub(in crate::described) fn built_in(
+        default: &str,
+        allowed: Result<(u64, u64), &[&str]>,
+        help: &str,
+    ) -> Self {
+        let text = |text: &str| text.parse().unwrap_or_default();
+        Self {
+            default: text(default),
+            variable: None,
+            from: allowed.ok().map(|(from, _)| from),
+            to: allowed.ok().map(|(_, to)| to),
+            one_of: allowed
+                .err()
+                .into_iter()
+                .flatten()
+                .copied()
+                .map(text)
+                .collect(),
+            help: help.to_owned(),
+            means: None,
+            to_try: Vec::new(),
+            default_text: String::new(),
+            allowed_text: String::new(),
+        }
+    }
+
     /// Makes the texts for people. `here` is the value of `{here}` in the default.
     pub(in crate::described) fn complete(&mut self, here: &str) {
         let mut given = self.variable.iter().flat_map(std::env::var);

@@ -1,9 +1,11 @@
 //! Pictures of a sweep: everything against the checkpoint interval, on one scale.
 
+mod backups;
 mod cost;
 mod durations;
 mod scale;
 
+pub(crate) use backups::backups;
 pub use cost::costs;
 pub use durations::{durations, phases};
 pub use scale::{Mark, words as interval_words};

@@ -1,0 +1,152 @@
+//! `shakedown tune --after lose-everything`: a sweep over the backup interval that fits into the time.
+
+use super::{LEAST_TIME, TuneArgs, USUAL_TIME};
+use crate::campaigns::sweep::spec::{OURS, SweepSpec};
+use crate::commands::sweep::{self, SweepArgs};
+use crate::exit::{Failure, Result};
+use crate::flags::RunsFolder;
+use crate::run::prepare;
+use crate::spec::{Span, Spec};
+use itertools::Itertools;
+use serde_json::json;
+use std::time::Duration;
+use systems::backups::INTERVAL_SETTING;
+
+/// The intervals that are tried, as shares of the RPO. The longest leaves a tenth for the backup itself.
+const SHARES_OF_RPO: [f64; 3] = [0.2, 0.5, 0.9];
+/// Stands for the RPO if only an RTO is given.
+const DEFAULT_RPO: Duration = Duration::from_secs(15);
+/// A loss has to wait for up to one interval, so the longest is at most one in so many parts of the time.
+const MIN_INTERVALS_IN_TIME: f64 = 12.0;
+/// Estimated seconds of a run besides that wait, and of a run without faults.
+const RUN_OVERHEAD_S: f64 = 20.0;
+const CONTROL_S: f64 = 25.0;
+
+pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
+    if prepare::check(base.clone(), args.binary.clone())?
+        .system
+        .backups()
+        .is_none()
+    {
+        return Err(Failure::usage(format!(
+            "--after lose-everything tunes the interval between backups, and {} takes none; a description needs the section \
+             `backup` (docs/backups.md)",
+            base.system
+        )));
+    }
+    let foreign = [
+        ("--memory", args.memory.is_some()),
+        ("--p99", args.p99.is_some()),
+        ("--disk", args.disk.is_some()),
+        ("--writes", args.writes.is_some()),
+        (
+            "--vary",
+            args.vary
+                .as_ref()
+                .is_some_and(|key| key != INTERVAL_SETTING),
+        ),
+    ];
+    if let Some((flag, _)) = foreign.iter().find(|(_, is_given)| *is_given) {
+        return Err(Failure::usage(format!(
+            "{flag}: --after lose-everything varies only {INTERVAL_SETTING}, against --rpo and --rto"
+        )));
+    }
+    if args.rpo.or(args.rto).is_none() {
+        return Err(Failure::usage(
+            "--rpo is missing: the time of writes that a loss may take, for example --rpo 30s",
+        ));
+    }
+    let time = args.time.map_or(USUAL_TIME, |time| time.0);
+    if time < LEAST_TIME {
+        return Err(Failure::usage(format!(
+            "--for {}: at least {} are needed for a few runs",
+            Span(time),
+            Span(LEAST_TIME)
+        )));
+    }
+    let intervals = if args.values.is_empty() {
+        intervals(args.rpo.map_or(DEFAULT_RPO, |rpo| rpo.0), time)
+    } else {
+        let parse = |value: &String| {
+            value
+                .parse()
+                .map_err(|_| Failure::usage(format!("--values {value}: not a number of seconds")))
+        };
+        args.values.iter().map(parse).try_collect()?
+    };
+    // Without a spec file, this is a load that fills the log, which a backup does not contain.
+    base.background.take_if(|_| args.from.is_none());
+    let mut fields: serde_yaml::Mapping = serde_yaml::from_value(serde_yaml::to_value(&base)?)?;
+    fields.retain(|field, _| !OURS.iter().any(|own| field == own));
+    let spec = json!({
+        "name": format!("tune-backups-{}", prepare::check(base, args.binary.clone())?.system.name()),
+        "vary": {INTERVAL_SETTING: intervals},
+        "scenarios": ["lose-everything"],
+        "recoveries": recoveries(&intervals, time),
+        "controls": 1,
+        "control_time": "10s",
+    });
+    let spec = SweepSpec {
+        base: fields,
+        seed: args.seed,
+        shared: Some(true),
+        ..SweepSpec::parse(&spec.to_string(), "tune")?
+    };
+    let sweep_args = SweepArgs {
+        sweep: Default::default(),
+        plan: false,
+        report: false,
+        cell: None,
+        recoveries: None,
+        precision: None,
+        controls: None,
+        rto: args.rto,
+        rpo: args.rpo,
+        time: Some(Span(time)),
+        part: None,
+        seed: args.seed,
+        binary: args.binary.clone(),
+        store: RunsFolder {
+            runs: args.store.runs.clone(),
+        },
+        pages: args.pages.clone(),
+        output: args.output,
+    };
+    sweep::run_spec(&sweep_args, &spec, false)
+}
+
+/// Returns the intervals to try, in seconds.
+fn intervals(rpo: Duration, time: Duration) -> Vec<u64> {
+    let reach = rpo
+        .as_secs_f64()
+        .min(time.as_secs_f64() / MIN_INTERVALS_IN_TIME);
+    SHARES_OF_RPO
+        .iter()
+        .map(|share| ((reach * share) as u64).max(1))
+        .dedup()
+        .collect()
+}
+
+/// Returns how many losses at each interval should fit into the time.
+fn recoveries(intervals: &[u64], time: Duration) -> u32 {
+    let round: f64 = intervals
+        .iter()
+        .map(|seconds| *seconds as f64 / 2.0 + RUN_OVERHEAD_S)
+        .sum();
+    let left = 0.9 * time.as_secs_f64() - CONTROL_S * intervals.len() as f64;
+    ((left / round) as u32).clamp(1, 20)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn intervals_stay_below_the_rpo_and_fit_into_the_time() {
+        let tried = |rpo| intervals(Duration::from_secs(rpo), USUAL_TIME);
+        assert_eq!(tried(30), [6, 15, 27]);
+        assert_eq!(tried(3_600), [10, 25, 45]);
+        assert_eq!(tried(0), [1]);
+        assert_eq!(recoveries(&tried(30), USUAL_TIME), 5);
+    }
+}

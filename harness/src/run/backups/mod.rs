@@ -1,0 +1,183 @@
+//! Backups in a run: they are taken beside the load, and after the run each one is restored and compared with the history.
+//!
+//! | module | job |
+//! |---|---|
+//! | here | takes the backups, and records them in `backups.jsonl` |
+//! | `verification` | restores each backup, and reads its contents |
+//! | `cut` | decides whether those contents are a consistent cut of the history; it does no I/O |
+//! | `verdict` | the check `backups`, from the records alone |
+
+mod cut;
+mod verdict;
+mod verification;
+
+pub(super) use verdict::check;
+pub(super) use verification::verify;
+
+use super::prepare::Prepared;
+use crate::exit::Result;
+use crate::interpreter::Clock;
+use crate::progress::Progress;
+use crate::spec::Spec;
+use nemesis::Kind;
+use results::Folder;
+use results::lines::{Lines, read_lines};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use systems::backups::INTERVAL_SETTING;
+use systems::{Backups, System, last_words};
+use tokio::time::{Instant, sleep};
+
+/// The name of the check.
+pub const CHECK: &str = "backups";
+const FILE: &str = "backups.jsonl";
+/// Pause before a failed backup is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A line of `backups.jsonl`. Times are nanoseconds since the start of the run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+enum Record {
+    Taken(Taken),
+    Failed {
+        began: u64,
+        error: String,
+    },
+    Verified(Verified),
+    /// The backups that were not to be verified.
+    Skipped {
+        backups: Vec<u32>,
+    },
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Taken {
+    backup: u32,
+    /// The backups that it is an increment to.
+    bases: Vec<u32>,
+    nodes: Vec<String>,
+    began: u64,
+    finished: u64,
+    bytes: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Verified {
+    backup: u32,
+    valid: checker::Validity,
+    /// What is wrong or unknown, as the rest of a sentence about the backup.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    reason: String,
+    /// Number of keys that were compared with the history.
+    keys: usize,
+    /// What its restore has lost, if a fault has restored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    loss: Option<cut::Loss>,
+}
+
+/// Returns the system's backups if a run is to take any: to restore them, or because their interval is set.
+pub(super) fn wanted<'a>(
+    spec: &Spec,
+    kinds: &[Kind],
+    system: &'a dyn System,
+) -> Option<&'a dyn Backups> {
+    let is_wanted =
+        kinds.contains(&Kind::LoseEverything) || spec.settings.contains_key(INTERVAL_SETTING);
+    system.backups().filter(|_| is_wanted)
+}
+
+impl Prepared {
+    pub(super) fn backups(&self) -> Option<&dyn Backups> {
+        wanted(
+            &self.spec,
+            &Vec::from_iter(self.plan.kinds()),
+            self.system.as_ref(),
+        )
+    }
+}
+
+/// Takes backups for as long as `load` takes. Fails if they cannot be recorded.
+pub(super) async fn beside<T>(
+    prepared: &Prepared,
+    folder: &Folder,
+    clock: Clock,
+    progress: &Progress,
+    load: impl Future<Output = T>,
+) -> Result<T> {
+    let Some(backups) = prepared.backups() else {
+        return Ok(load.await);
+    };
+    let records = open(folder)?;
+    let mut load = std::pin::pin!(load);
+    let failure = tokio::select! {
+        done = &mut load => return Ok(done),
+        failure = take_regularly(backups, &records, clock, progress) => failure,
+    };
+    // The faults must be healed all the same.
+    load.await;
+    Err(failure.into())
+}
+
+/// Returns only if a record cannot be written.
+async fn take_regularly(
+    backups: &dyn Backups,
+    records: &Lines<Record>,
+    clock: Clock,
+    progress: &Progress,
+) -> results::folder::Error {
+    let mut has_failed = false;
+    loop {
+        let began = Instant::now();
+        let (record, pause) = match backups.take().await {
+            Ok(None) => (None, POLL_INTERVAL),
+            Ok(Some(backup)) => {
+                let taken = Taken {
+                    backup: backup.number,
+                    bases: backup.bases,
+                    nodes: backup.nodes.iter().map(ToString::to_string).collect(),
+                    began: clock.time_of(backup.began),
+                    finished: clock.time_of(backup.finished),
+                    bytes: backup.bytes,
+                };
+                (Some(Record::Taken(taken)), Duration::ZERO)
+            }
+            Err(error) => {
+                let (began, error) = (
+                    clock.time_of(began.into_std()),
+                    last_words::one_line(&error.to_string()),
+                );
+                if !std::mem::replace(&mut has_failed, true) {
+                    progress.note(&format!("a backup failed and will be retried; {FILE} lists further failures: {error}"));
+                }
+                (Some(Record::Failed { began, error }), RETRY_PAUSE)
+            }
+        };
+        if let Some(Err(error)) = record.as_ref().map(|record| records.append(record)) {
+            return error;
+        }
+        sleep(pause).await;
+        // A restored cluster gets its first backup at once.
+        while pause.is_zero()
+            && began.elapsed() < backups.policy().interval
+            && backups.newest().is_some()
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn open(folder: &Folder) -> Result<Lines<Record>> {
+    Ok(Lines::open(folder.path().join(FILE))?)
+}
+
+fn read(folder: &Folder) -> Result<Vec<Record>> {
+    Ok(read_lines(&folder.path().join(FILE))?.items)
+}
+
+fn taken(records: &[Record]) -> impl Iterator<Item = &Taken> {
+    records.iter().filter_map(|record| match record {
+        Record::Taken(taken) => Some(taken),
+        _ => None,
+    })
+}

@@ -1,0 +1,107 @@
+//! The check `backups`, from what a run has recorded.
+
+use super::{Record, Taken, Verified};
+use checker::history::faults::{FaultRecord, Step};
+use checker::{Validity, Verdict};
+use results::Folder;
+use results::amounts::several;
+use results::backups::{BackupFigures, LossFigures};
+
+/// Returns the records of the faults that have lost everything, each with the backup that it was to restore.
+pub(super) fn losses(faults: &[FaultRecord]) -> impl Iterator<Item = (&FaultRecord, u32)> {
+    let effective = faults
+        .iter()
+        .filter(|record| record.step == Step::Effective);
+    effective.filter_map(|record| Some((record, record.proof.get("backup")?.as_u64()? as u32)))
+}
+
+pub fn check(folder: &Folder, faults: &[FaultRecord]) -> Verdict {
+    match super::read(folder) {
+        Ok(records) => verdict(&records).with(
+            BackupFigures::DETAIL,
+            serde_json::json!(figures(&records, faults)),
+        ),
+        Err(error) => Verdict::unknown(error.to_string()),
+    }
+}
+
+fn verified(records: &[Record], backup: u32) -> Option<&Verified> {
+    records.iter().find_map(|record| match record {
+        Record::Verified(verified) if verified.backup == backup => Some(verified),
+        _ => None,
+    })
+}
+
+fn errors(records: &[Record]) -> impl Iterator<Item = &str> {
+    records.iter().filter_map(|record| match record {
+        Record::Failed { error, .. } => Some(error.as_str()),
+        _ => None,
+    })
+}
+
+fn verdict(records: &[Record]) -> Verdict {
+    let is_skipped = |taken: &&Taken| {
+        (records.iter()).any(|record| matches!(record, Record::Skipped { backups } if backups.contains(&taken.backup)))
+    };
+    let (skipped, due): (Vec<&Taken>, Vec<&Taken>) = super::taken(records).partition(is_skipped);
+    let with = |valid: Validity| {
+        due.iter().find_map(|taken| {
+            let reason = match verified(records, taken.backup) {
+                Some(verified) => (verified.valid == valid).then_some(&*verified.reason)?,
+                None => (valid == Validity::Unknown)
+                    .then_some("was not verified, because the run was interrupted")?,
+            };
+            let [began, finished] = [taken.began, taken.finished].map(|time| time as f64 / 1e9);
+            Some(format!(
+                "backup {} (on {}, {began:.2} s to {finished:.2} s) {reason}",
+                taken.backup,
+                taken.nodes.join(", ")
+            ))
+        })
+    };
+    if let Some(reason) = with(Validity::Invalid) {
+        return Verdict::invalid(reason);
+    }
+    if let Some(reason) = with(Validity::Unknown) {
+        return Verdict::unknown(reason);
+    }
+    if due.is_empty() {
+        return Verdict::unknown(format!(
+            "no backup succeeded: {}",
+            errors(records).next().unwrap_or("none has finished")
+        ));
+    }
+    let mut verdict = Verdict::valid();
+    verdict.reason = format!(
+        "{} restored and consistent with the history",
+        several(due.len(), "backup")
+    );
+    if !skipped.is_empty() {
+        verdict.reason += &format!("; {} more not restored (backup.verify=last)", skipped.len());
+    }
+    verdict
+}
+
+fn figures(records: &[Record], faults: &[FaultRecord]) -> BackupFigures {
+    let mut figures = BackupFigures::default();
+    for taken in super::taken(records) {
+        figures.taken += 1;
+        figures.incremental += u64::from(!taken.bases.is_empty());
+        figures.bytes += taken.bytes;
+        figures.seconds += (taken.finished - taken.began) as f64 / 1e9;
+    }
+    figures.failed = errors(records).count() as u64;
+    for (lost, backup) in losses(faults) {
+        let loss = verified(records, backup).and_then(|verified| verified.loss);
+        let mut of_fault = LossFigures::default();
+        (of_fault.fault, of_fault.backup) = (lost.fault, backup);
+        let taken = super::taken(records).find(|taken| taken.backup == backup);
+        of_fault.backup_age_s = taken.map_or(0.0, |taken| {
+            lost.time.saturating_sub(taken.began) as f64 / 1e9
+        });
+        (of_fault.lost_writes, of_fault.lost_seconds) =
+            loss.map(|loss| (loss.writes, loss.seconds)).unzip();
+        figures.losses.push(of_fault);
+    }
+    figures
+}

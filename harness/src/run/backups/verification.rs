@@ -1,0 +1,205 @@
+//! Restores the backups of a finished run one by one on its nodes, and reads what each contains.
+
+use super::cut::Writes;
+use super::{Record, Taken, Verified};
+use crate::exit::{Failure, Result};
+use crate::interrupt::Interrupt;
+use crate::progress::Progress;
+use crate::run::judge::read_history;
+use crate::run::prepare::Prepared;
+use checker::history::faults::{FaultRecord, Step};
+use checker::history::taken_back;
+use checker::{Op, Outcome, Ret, Validity};
+use futures::future::try_join_all;
+use nemesis::{Clock, Context, ProcessJournal};
+use results::Folder;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use systems::backups::{Backup, BackupPolicy, RestoreError};
+use systems::last_words::one_line;
+use tokio::time::{Instant, sleep};
+
+const READERS: usize = 8;
+const MIN_READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause after a failed read, before the next server is tried.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// Verifies the backups, and removes all but the first invalid one. It stops there, since a failed restore may take long.
+pub async fn verify(
+    prepared: &Prepared,
+    folder: &Folder,
+    processes: Arc<ProcessJournal>,
+    progress: &Progress,
+    interrupt: &Interrupt,
+) -> Result<()> {
+    let Some((backups, ctx)) = prepared
+        .backups()
+        .zip(prepared.nemesis(Clock::start(), processes))
+    else {
+        return Ok(());
+    };
+    let (records, output) = (super::read(folder)?, super::open(folder)?);
+    let history = read_history(&folder.history())?;
+    let operations = history
+        .operations()
+        .map_err(|error| Failure::harness(error.to_string()))?;
+    let verifier = Verifier {
+        ctx: &ctx,
+        policy: backups.policy(),
+        writes: Writes::new(&operations),
+        faults: folder.read_faults()?.items,
+    };
+    let recorded = |backup: Backup| {
+        Some((
+            super::taken(&records).find(|taken| taken.backup == backup.number)?,
+            backup,
+        ))
+    };
+    let all = Vec::from_iter(backups.taken().into_iter().filter_map(recorded));
+    let last = all.last().map(|(taken, _)| taken.backup);
+    let (mut chosen, skipped): (Vec<_>, Vec<_>) = all.into_iter().partition(|(taken, _)| {
+        verifier.policy.verifies_all
+            || Some(taken.backup) == last
+            || verifier.loss_of(taken).is_some()
+    });
+    chosen.sort_by_key(|(taken, _)| verifier.loss_of(taken).is_none());
+    if !skipped.is_empty() {
+        output.append(&Record::Skipped {
+            backups: skipped.iter().map(|(taken, _)| taken.backup).collect(),
+        })?;
+    }
+    progress.phase(
+        "backups",
+        &format!("restoring {} to compare with the history", chosen.len()),
+    );
+    let mut kept = Vec::new();
+    for (done, (taken, backup)) in chosen.iter().enumerate() {
+        progress.show(format!(
+            "backup {} ({} of {})",
+            taken.backup,
+            done + 1,
+            chosen.len()
+        ));
+        let verified = tokio::select! {
+            biased;
+            () = interrupt.comes() => break,
+            verified = verifier.verify(taken, backup) => verified,
+        };
+        let is_invalid = verified.valid == Validity::Invalid;
+        output.append(&Record::Verified(verified))?;
+        if is_invalid {
+            kept.extend(backup.bases.iter().chain([&backup.number]));
+            break;
+        }
+    }
+    if let Err(error) = backups.remove_except(&kept).await {
+        tracing::warn!(%error, "cannot remove the backups");
+    }
+    Ok(output.sync()?)
+}
+
+struct Verifier<'a> {
+    ctx: &'a Context,
+    policy: BackupPolicy,
+    writes: Writes,
+    faults: Vec<FaultRecord>,
+}
+
+impl Verifier<'_> {
+    /// Returns the time from the loss that this backup was restored after, until the start of that restore.
+    fn loss_of(&self, taken: &Taken) -> Option<Range<u64>> {
+        let lost = super::verdict::losses(&self.faults)
+            .find(|(_, backup)| *backup == taken.backup)?
+            .0;
+        let heal = self
+            .faults
+            .iter()
+            .find(|record| (record.fault, record.step) == (lost.fault, Step::Heal));
+        Some(lost.time..heal.map_or(u64::MAX, |heal| heal.time))
+    }
+
+    async fn verify(&self, taken: &Taken, backup: &Backup) -> Verified {
+        let mut verified = Verified {
+            backup: taken.backup,
+            valid: Validity::Valid,
+            reason: String::new(),
+            keys: 0,
+            loss: None,
+        };
+        let mut earlier_losses = taken_back::spans(&self.faults, &[]);
+        earlier_losses.retain(|lost| lost.end <= taken.began);
+        let writes = self.writes.after_losses(&earlier_losses);
+        let mut reads = writes.reads();
+        reads.retain(|read| self.ctx.system.supports(read));
+        let contents = async {
+            nemesis::restore(self.ctx, backup).await?;
+            let shares = reads.chunks(reads.len().div_ceil(READERS).max(1));
+            Ok(try_join_all(shares.map(|reads| self.read(reads)))
+                .await?
+                .concat())
+        };
+        (verified.valid, verified.reason) = match contents.await {
+            Err(RestoreError::Failed(why)) => (
+                Validity::Invalid,
+                format!("does not restore: {}", one_line(&why)),
+            ),
+            Err(other) => (
+                Validity::Unknown,
+                format!("was not verified: {}", one_line(&other.to_string())),
+            ),
+            Ok(contents) if contents.is_empty() => {
+                let why = "restores, but the workloads wrote no list or register to compare; add the workload `ledger`";
+                (Validity::Unknown, why.into())
+            }
+            Ok(contents) => {
+                let cut = writes.cut(&contents);
+                let has_lists = reads.iter().any(|read| matches!(read, Op::List { .. }));
+                verified.keys = contents.len();
+                verified.loss = self
+                    .loss_of(taken)
+                    .filter(|_| has_lists)
+                    .map(|lost| cut.loss(lost.start, lost.end));
+                let violation =
+                    cut.violation(taken.began..taken.finished, self.policy.is_point_in_time);
+                violation.map_or((Validity::Valid, String::new()), |reason| {
+                    (Validity::Invalid, reason)
+                })
+            }
+        };
+        verified
+    }
+
+    /// Performs each read on the first server that serves it.
+    async fn read(&self, reads: &[Op]) -> std::result::Result<Vec<(Op, Ret)>, RestoreError> {
+        let (system, mut contents) = (&self.ctx.system, Vec::new());
+        let mut deadline = Instant::now() + self.policy.timeout;
+        for node in self.ctx.env.nodes().iter().cycle() {
+            let mut client = system.connect(node.id()).await?;
+            let reason = loop {
+                let Some(read) = reads.get(contents.len()) else {
+                    return Ok(contents);
+                };
+                match client
+                    .invoke(read, MIN_READ_TIMEOUT.max(2 * system.late_after()))
+                    .await
+                {
+                    Outcome::Ok(result) => contents.push((read.clone(), result)),
+                    Outcome::Fail(reason) | Outcome::Info(reason) => break reason,
+                }
+                deadline = Instant::now() + self.policy.timeout;
+            };
+            if let Some(exit) = self.ctx.servers()?.processes().exit_report(node.id()).await {
+                return Err(RestoreError::Failed(exit.to_string()));
+            }
+            if Instant::now() >= deadline {
+                let timeout = self.policy.timeout;
+                return Err(RestoreError::Undecided(format!(
+                    "the restored cluster served no read for {timeout:?}: {reason}"
+                )));
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        Ok(contents)
+    }
+}

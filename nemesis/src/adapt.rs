@@ -1,0 +1,49 @@
+//! Fits a plan that was drawn from a seed to what one system can do. Plans for strata are left as they are.
+
+use crate::members::Change;
+use crate::{Kind, Plan};
+use systems::{RemovedMember, System};
+use testbed::NodeId;
+
+/// Minimum number of backup intervals between two losses of everything, so that each finds a backup of an arbitrary age.
+const BACKUPS_BETWEEN_LOSSES: u64 = 2;
+
+impl Plan {
+    /// Replaces or drops the faults that would not work on this system as they were drawn.
+    pub fn adapt(&mut self, system: &dyn System) {
+        if system
+            .admin()
+            .is_some_and(|admin| admin.removed_member() == RemovedMember::LosesData)
+        {
+            let changes = self
+                .faults
+                .iter_mut()
+                .filter(|fault| fault.kind == Kind::Members);
+            changes.for_each(|fault| fault.variant = Some(Change::Replace.into()));
+        }
+        if let Some(backups) = system.backups() {
+            let interval_ms = backups.policy().interval.as_millis() as u64;
+            let last_ms = (self.faults.iter())
+                .rfind(|fault| fault.kind == Kind::LoseEverything)
+                .map_or(0, |fault| fault.start_ms);
+            let mut earliest_ms = interval_ms.min(last_ms);
+            self.faults.retain(|fault| {
+                let is_loss = fault.kind == Kind::LoseEverything;
+                let is_kept = !is_loss || fault.start_ms >= earliest_ms;
+                if is_loss && is_kept {
+                    earliest_ms =
+                        fault.start_ms + fault.duration_ms + BACKUPS_BETWEEN_LOSSES * interval_ms;
+                }
+                is_kept
+            });
+            (1..)
+                .zip(&mut self.faults)
+                .for_each(|(number, fault)| fault.number = number);
+        }
+    }
+
+    /// Returns the node that the cluster is to form without.
+    pub fn late_node(&self) -> Option<NodeId> {
+        (self.count(Kind::Join) > 0).then(|| NodeId::numbered(self.nodes))
+    }
+}

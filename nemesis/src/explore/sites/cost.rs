@@ -1,0 +1,100 @@
+//! The heuristics that decide which sites and actions are tried first. They know file operations, and no store.
+//!
+//! The weights were chosen by trial, on strata's planted bugs and the test store's mistakes.
+
+use super::Sites;
+use crate::Kind;
+use crate::explore::{Action, Phase, Role, Site};
+use testbed::disk::Point;
+
+/// Cost of one try of an ordinary site. The preferences among equally tried sites add up to less.
+pub(super) const TRY: u32 = 8;
+/// How often the most promising sites are tried again before the least promising are tried at all.
+const EARLY_REPEATS: u32 = 2;
+/// The same for a power loss before the sync of the log.
+const APPEND_REPEATS: u32 = 6;
+/// Cost of a site that another machine tries first.
+const FOREIGN: u32 = 4 * TRY;
+
+impl Sites {
+    /// Returns how long an action at a site has to wait for its turn.
+    pub(super) fn cost(&self, site: &Site, action: Action) -> u32 {
+        let tries = |site: &Site| self.known.get(site).map_or(0, |known| known.tries(action));
+        let is_tried_in_other_role = Role::ALL.into_iter().any(|role| {
+            let other = Site {
+                role,
+                ..site.clone()
+            };
+            tries(&other) > tries(site)
+        });
+        let is_tried_with_other_error =
+            [Action::IoError, Action::NoSpace].into_iter().any(|other| {
+                action.is_error()
+                    && self
+                        .known
+                        .get(site)
+                        .is_some_and(|known| known.tries(other) > tries(site))
+            });
+        let point = &site.point;
+        // These actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
+        let is_unpromising = match action {
+            Action::PowerLossAll => !self.is_frequent_sync(site),
+            _ => action.hits_transfer() && self.is_known_in(Phase::Steady, point),
+        };
+        // Only some appends are checked, and only some span a sector, so losing the end of the log takes many tries.
+        let loses_appends = match action {
+            Action::PowerLoss => site.phase == Phase::Steady && site.role == Role::Server,
+            _ => action.kind() == Kind::PowerLoss,
+        };
+        let of_tries = match rank(point, action) {
+            _ if loses_appends && self.is_frequent_sync(site) => {
+                (tries(site) / 2).max(TRY * tries(site).saturating_sub(APPEND_REPEATS))
+            }
+            // Whether a crash does damage, and whether that is seen, also depends on the state and the settings.
+            0 if action.is_crash() => {
+                (2 * tries(site)).max(TRY * tries(site).saturating_sub(EARLY_REPEATS))
+            }
+            rank => TRY * tries(site) + rank,
+        };
+        of_tries
+            + TRY * u32::from(is_unpromising)
+            + 3 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
+            + FOREIGN * u32::from(!(self.is_own)(site))
+    }
+
+    /// Returns whether a site lies before one of the most frequent syncs of its phase, which are those of the log.
+    fn is_frequent_sync(&self, site: &Site) -> bool {
+        let is_sync =
+            |site: &Site| (site.point.is_before(), site.point.operation()) == (true, "sync");
+        let mut syncs = self
+            .in_phase(site.phase)
+            .filter(|(other, _)| other.role == site.role && is_sync(other));
+        is_sync(site) && syncs.all(|(_, other)| other.passes <= 2 * self.known[site].passes)
+    }
+}
+
+/// Returns how late a point comes among those that were tried equally often.
+///
+/// A rename publishes a file and an unlink discards one, so a crash behind them is the likeliest to leave files that do not
+/// fit together. The state before an operation is mostly the one after its predecessor, so one side of each comes last.
+fn rank(point: &Point, action: Action) -> u32 {
+    match (action, point.is_before(), point.operation()) {
+        (Action::IoError | Action::NoSpace, _, "write" | "sync") => 1,
+        (Action::IoError | Action::NoSpace, ..) => 2,
+        (Action::TornWrite | Action::PowerLossAll, true, "sync") | (_, false, "rename") => 0,
+        (Action::PowerLoss, true, "sync") | (_, false, "unlink" | "truncate") => 1,
+        (_, true, "rename" | "sync") | (_, false, "create" | "rmdir") => 3,
+        _ => 4,
+    }
+}
+
+/// Returns an action's share of the injections. Kills come first until every site has had one.
+pub(super) fn weight(action: Action, has_unkilled: bool) -> u64 {
+    match action {
+        Action::Kill if has_unkilled => 16,
+        Action::Kill | Action::PowerLoss => 6,
+        Action::PowerLossAll | Action::TornWrite | Action::IoError => 4,
+        Action::KillSender | Action::CutLink | Action::NoSpace => 2,
+        Action::HoldLink | Action::Delay => 1,
+    }
+}

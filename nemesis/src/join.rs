@@ -1,0 +1,83 @@
+//! Join: the cluster forms without its last node, whose server joins under load.
+//!
+//! A plan has at most one such fault, which is in force from the start. Whoever deploys the cluster leaves the node out
+//! ([`Plan::late_node`](crate::Plan::late_node)).
+//!
+//! Proof: no server runs on the node, and it is no member; afterwards it is one, and has caught up.
+
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::rejoin::{self, Absent};
+use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target, deck};
+use async_trait::async_trait;
+use checker::history::faults::{FaultColor, FaultTraits};
+use std::time::Duration;
+use testbed::NodeId;
+
+pub static DEFINITION: Definition = Definition {
+    name: "join",
+    description: "the cluster forms without its last server, which joins under load",
+    least_nodes: 3,
+    needs: &[Need::LateJoin],
+    // The schedule places it itself.
+    rhythm: Rhythm::Rounds(0),
+    lasts: Lasts::AsDrawn,
+    overhead_ms: 2_000,
+    targets: Targets::Own(|schedule, _| {
+        let last = Target::Node(NodeId::numbered(schedule.nodes));
+        deck::by(move |_| (None, last.clone()))
+    }),
+    traits: |_| FaultTraits {
+        color: FaultColor::Green,
+        keeps_away: true,
+        removes_data: true,
+        ..FaultTraits::default()
+    },
+    create: |_| Box::new(Join::default()),
+};
+
+#[derive(Default)]
+struct Join {
+    absent: Option<Absent>,
+}
+
+#[async_trait]
+impl Nemesis for Join {
+    fn kind(&self) -> Kind {
+        Kind::Join
+    }
+
+    fn limit(&self) -> Duration {
+        rejoin::LIMIT.0
+    }
+
+    fn waits(&self) -> u32 {
+        rejoin::LIMIT.1
+    }
+
+    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+        let node = &aim.nodes[0];
+        if ctx.process(node).is_some() {
+            return Err(Error::NoEffect(format!(
+                "the cluster has formed with {node}"
+            )));
+        }
+        let mut effect = Effect::nothing(ctx);
+        self.absent = Some(Absent::unknown(ctx, node.clone()));
+        if rejoin::changes_members(ctx) {
+            effect.proof = rejoin::await_listed(ctx, node, false, rejoin::WAIT_TIMEOUT).await?;
+        }
+        effect
+            .proof
+            .insert(node.to_string(), "has never run".into());
+        Ok(effect)
+    }
+
+    async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
+        let Some(absent) = &mut self.absent else {
+            return Ok(Effect::nothing(ctx));
+        };
+        let (effect, ..) = absent.bring_back(ctx).await?;
+        self.absent = None;
+        Ok(effect)
+    }
+}

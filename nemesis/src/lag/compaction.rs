@@ -1,0 +1,120 @@
+//! Waits until the other servers should have discarded the entries that an absent follower needs.
+
+use super::filler::{self, Filler};
+use crate::{Context, Error, Result, View, catch_up};
+use futures::future::join_all;
+use std::time::Duration;
+use systems::ServerStatus;
+use testbed::NodeId;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+/// Maximum time to wait, for a store that starts as fast as most.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Minimum interval between two snapshot commands.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Waits for at least `hold`, until no other server's log reaches back to the isolated follower. Returns the follower's status
+/// and the leader's first log index.
+pub(super) async fn by_indexes(
+    ctx: &Context,
+    follower: &NodeId,
+    hold: Duration,
+) -> Result<(ServerStatus, Option<u64>)> {
+    let began = Instant::now();
+    let passed = View::until(ctx, TIMEOUT, POLL_INTERVAL, |view| {
+        let leader = view.leader().filter(|leader| *leader != follower);
+        let ahead = leader.and_then(|leader| view.status(leader));
+        let held = view.status(follower);
+        if let (Some(ahead), Some(held)) = (ahead, held)
+            && began.elapsed() >= hold
+            && has_passed(ahead, held)
+            // The others too: whoever leads when the follower returns must have left it behind.
+            && view.answers().all(|(node, peer)| node == follower || has_passed(peer, held))
+        {
+            return Ok((held.clone(), ahead.first_index));
+        }
+        let silent = view
+            .nodes()
+            .into_iter()
+            .find(|node| view.status(node).is_none());
+        let advice = match (silent, ahead) {
+            (Some(node), _) if held.is_none() || ahead.is_none() => {
+                format!("{node} does not respond; see its log")
+            }
+            (_, None) => format!("no other server is the leader ({})", view.summary()),
+            _ => "write more, or checkpoint more often".to_owned(),
+        };
+        let or_unknown =
+            |index: Option<u64>| index.map_or("unknown".into(), |index| index.to_string());
+        Err(Error::NoEffect(format!(
+            "in {TIMEOUT:?} the leader's first log index ({}) did not pass the last one of {follower} ({}): {advice}",
+            or_unknown(ahead.and_then(|status| status.first_index)),
+            or_unknown(held.and_then(|status| status.last_index)),
+        )))
+    });
+    let snapshots = async {
+        loop {
+            sleep(SNAPSHOT_INTERVAL).await;
+            take_snapshots(ctx, follower).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        passed = passed => passed,
+        never = snapshots => never,
+    }
+}
+
+/// Writes `entropy` bytes of filler, or as much as the time allows, has the other servers take snapshots, and waits for at least
+/// `hold`. Returns the entropy that was written.
+pub(super) async fn by_writes(
+    ctx: &Context,
+    follower: &NodeId,
+    hold: Duration,
+    entropy: u64,
+) -> Result<u64> {
+    let began = Instant::now();
+    let retained = ctx
+        .system
+        .snapshots()
+        .map_or(0, |snapshots| snapshots.rules().retained_bytes);
+    let filler = Filler::new(retained);
+    if filler::is_supported(ctx.system.as_ref()) {
+        let timeout = catch_up::timeout(ctx, TIMEOUT).min(2 * TIMEOUT);
+        let _ = timeout_at(began + timeout, filler.fill(ctx, follower, entropy)).await;
+        if filler.entropy() == 0 {
+            return Err(Error::NoEffect(format!(
+                "in {timeout:?} the other servers took no write without {follower}"
+            )));
+        }
+    }
+    take_snapshots(ctx, follower).await;
+    sleep_until(began + hold).await;
+    Ok(filler.entropy())
+}
+
+/// A server may refuse, because it is writing a snapshot or has nothing new. Whether the log was compacted shows later.
+async fn take_snapshots(ctx: &Context, follower: &NodeId) {
+    let Some(snapshots) = ctx.system.snapshots() else {
+        return;
+    };
+    let nodes = ctx.node_ids();
+    let taking = nodes
+        .iter()
+        .filter(|node| *node != follower)
+        .map(|node| snapshots.take(node));
+    for error in join_all(taking)
+        .await
+        .into_iter()
+        .filter_map(systems::Result::err)
+    {
+        tracing::warn!(%error, "a server took no snapshot");
+    }
+}
+
+/// Returns whether the log of `ahead` no longer holds the next entry that `held` needs.
+fn has_passed(ahead: &ServerStatus, held: &ServerStatus) -> bool {
+    let indices = ahead.first_index.zip(held.last_index);
+    indices.is_some_and(|(first, last)| first > last + 1)
+}

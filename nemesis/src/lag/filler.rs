@@ -1,0 +1,109 @@
+//! Writes that make the log grow while a follower is away, and leave the state as small as it was.
+//!
+//! They overwrite a few keys with random text. No encoding can carry that text in fewer bytes than its entropy, which is what
+//! lets the switch prove that a follower has not received them.
+
+use crate::catch_up::{FIRST_KEY, request_timeout};
+use crate::{Context, Stream};
+use checker::{Key, Op, Outcome, Value};
+use futures::future::join_all;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use systems::System;
+use testbed::NodeId;
+
+const WRITERS: usize = 8;
+/// Bounds of the length of a value. Every store that can be prefilled takes the smaller one.
+const VALUE_BYTES: (u64, u64) = (1 << 10, 32 << 10);
+/// Values are made larger if a store retains more than this many of them.
+const MAX_RETAINED_WRITES: u64 = 2_000;
+/// Six random bits in each character, and nothing that needs escaping in a URL or in JSON.
+const ALPHABET: &[u8; 64] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
+/// Pause after a failed write, before the next server is tried.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+pub(super) struct Filler {
+    value_bytes: u64,
+    acknowledged: AtomicU64,
+}
+
+/// Returns whether a system takes such writes.
+pub(super) fn is_supported(system: &dyn System) -> bool {
+    system.supports(&write(0, "text".into()))
+}
+
+fn write(writer: usize, value: String) -> Op {
+    Op::Write {
+        key: Key::Int(FIRST_KEY + 1 + writer as i64),
+        value: Value::Text(value.into()),
+    }
+}
+
+impl Filler {
+    pub fn new(retained_bytes: u64) -> Self {
+        Self {
+            value_bytes: (retained_bytes / MAX_RETAINED_WRITES).clamp(VALUE_BYTES.0, VALUE_BYTES.1),
+            acknowledged: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns the entropy of the acknowledged values, in bytes.
+    pub fn entropy(&self) -> u64 {
+        self.acknowledged.load(Ordering::Relaxed) * self.value_bytes * 6 / 8
+    }
+
+    /// Writes to the servers other than `absent` until the entropy is `goal`.
+    pub async fn fill(&self, ctx: &Context, absent: &NodeId, goal: u64) {
+        let mut nodes = ctx.node_ids();
+        nodes.retain(|node| node != absent);
+        join_all((0..WRITERS).map(|writer| self.run_writer(ctx, &nodes, writer, goal))).await;
+    }
+
+    async fn run_writer(&self, ctx: &Context, nodes: &[NodeId], writer: usize, goal: u64) {
+        // A value that the follower has seen before could be sent as a reference.
+        let mut stream = Stream::derive(ctx.clock.now(), &format!("nemesis/filler {writer}"));
+        for node in nodes.iter().cycle().skip(writer) {
+            if let Ok(mut client) = ctx.system.connect(node).await {
+                while self.entropy() < goal {
+                    let op = write(writer, random_text(&mut stream, self.value_bytes as usize));
+                    if !matches!(
+                        client.invoke(&op, request_timeout(ctx)).await,
+                        Outcome::Ok(_)
+                    ) {
+                        break;
+                    }
+                    self.acknowledged.fetch_add(1, Ordering::Relaxed);
+                }
+            }
+            if self.entropy() >= goal {
+                return;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+fn random_text(stream: &mut Stream, length: usize) -> String {
+    let words = std::iter::repeat_with(|| stream.below(1 << 60));
+    let letters =
+        words.flat_map(|word| (0..10).map(move |at| ALPHABET[(word >> (6 * at)) as usize % 64]));
+    letters.take(length).map(char::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_character_of_a_value_carries_six_bits() {
+        let text = random_text(&mut Stream::derive(1, "text"), 64_000);
+        for letter in ALPHABET {
+            let count = text.bytes().filter(|other| other == letter).count();
+            assert!(
+                (850..1_150).contains(&count),
+                "{}: {count}",
+                char::from(*letter)
+            );
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! What can be seen of a follower's return without its status: the lines that it logs, and the bytes that the switch carries to it.
+
+use crate::{Context, Result};
+use std::path::PathBuf;
+use std::time::Duration;
+use testbed::NodeId;
+
+/// Maximum number of bytes of one log that are searched.
+const MAX_LOG_BYTES: u64 = 8 << 20;
+const MAX_LINE_CHARS: usize = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct Witness<'a> {
+    ctx: &'a Context,
+    follower: &'a NodeId,
+    /// The follower's logs, with their lengths before its return.
+    logs: Vec<(PathBuf, u64)>,
+    bytes_before: Option<u64>,
+}
+
+impl<'a> Witness<'a> {
+    /// To be called just before the follower returns.
+    pub async fn new(ctx: &'a Context, follower: &'a NodeId) -> Result<Self> {
+        let mut logs = Vec::new();
+        if let Some(snapshots) = ctx.system.snapshots() {
+            let node = ctx.node(follower)?;
+            let named = snapshots.rules().log_file.map(|file| node.dir().join(file));
+            for log in ctx
+                .servers()?
+                .processes()
+                .logs(follower)
+                .into_iter()
+                .chain(named)
+            {
+                let length = node.bytes(&log).await.unwrap_or(0);
+                logs.push((log, length));
+            }
+        }
+        Ok(Self {
+            ctx,
+            follower,
+            logs,
+            bytes_before: bytes_to(ctx, follower),
+        })
+    }
+
+    /// Returns the bytes that the other nodes have sent to the follower since, if there is no other way for data to reach it.
+    pub fn bytes_received(&self) -> Option<u64> {
+        let before = self
+            .bytes_before
+            .filter(|_| !self.ctx.system.shares_folder())?;
+        Some(bytes_to(self.ctx, self.follower)? - before)
+    }
+
+    /// Returns a new line in which the follower reports that it has installed a snapshot.
+    pub async fn installed_line(&self) -> Option<String> {
+        self.find(&self.ctx.system.snapshots()?.rules().installed)
+            .await
+    }
+
+    /// Waits until the follower logs that it cannot catch up by itself, has it repaired, and returns that line.
+    pub async fn repair_when_stranded(&self) -> Result<String> {
+        let Some(snapshots) = self.ctx.system.snapshots() else {
+            return std::future::pending().await;
+        };
+        let patterns = snapshots.rules().stranded;
+        loop {
+            if let Some(line) = self.find(&patterns).await {
+                snapshots.repair(self.follower).await?;
+                return Ok(line);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn find(&self, patterns: &[String]) -> Option<String> {
+        let node = self
+            .ctx
+            .node(self.follower)
+            .ok()
+            .filter(|_| !patterns.is_empty())?;
+        for (log, offset) in &self.logs {
+            let logged = node
+                .read(log, Some(*offset), MAX_LOG_BYTES)
+                .await
+                .unwrap_or_default();
+            let logged = String::from_utf8_lossy(&logged);
+            let matches = |line: &&str| patterns.iter().any(|pattern| line.contains(pattern));
+            if let Some(line) = logged.lines().find(matches) {
+                return Some(text::shown::short(line.trim(), MAX_LINE_CHARS).to_string());
+            }
+        }
+        None
+    }
+}
+
+fn bytes_to(ctx: &Context, follower: &NodeId) -> Option<u64> {
+    let (network, nodes) = (ctx.env.network()?, ctx.node_ids());
+    let others = nodes.iter().filter(|node| *node != follower);
+    others
+        .map(|node| network.bytes_carried(node, follower))
+        .sum()
+}

@@ -1,0 +1,71 @@
+//! Replaces a cluster by one that is restored from a backup.
+
+use crate::servers::answer;
+use crate::{Context, disks, kill};
+use futures::future::{join_all, try_join_all};
+use std::time::Duration;
+use systems::backups::{Backup, RestoreError};
+use tokio::time::Instant;
+
+/// How long the parts of a restore took.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct RestoreTimes {
+    /// Copying the backup and performing the store's commands.
+    pub restore: Duration,
+    /// From the start of the servers until all of them respond.
+    pub start: Duration,
+}
+
+impl From<crate::Error> for RestoreError {
+    fn from(error: crate::Error) -> Self {
+        Self::Undecided(error.to_string())
+    }
+}
+
+/// Kills the servers that run, restores all nodes, and starts them. After an error, no server runs.
+pub async fn restore(ctx: &Context, backup: &Backup) -> Result<RestoreTimes, RestoreError> {
+    kill_all(ctx).await?;
+    let mut restored = restore_stopped(ctx, backup).await;
+    if let Err(RestoreError::Undecided(_)) = restored {
+        for node in ctx.node_ids() {
+            if let Some(exit) = ctx.servers()?.processes().exit_report(&node).await {
+                restored = Err(RestoreError::Failed(exit.to_string()));
+                break;
+            }
+        }
+    }
+    if restored.is_err() {
+        kill_all(ctx).await?;
+    }
+    restored
+}
+
+async fn kill_all(ctx: &Context) -> crate::Result<()> {
+    let servers = Vec::from_iter(ctx.node_ids().iter().filter_map(|node| ctx.process(node)));
+    try_join_all(servers.iter().map(|server| kill::end(ctx, server)))
+        .await
+        .map(drop)
+}
+
+async fn restore_stopped(ctx: &Context, backup: &Backup) -> Result<RestoreTimes, RestoreError> {
+    let (backups, nodes, began) = (ctx.backups()?, ctx.node_ids(), Instant::now());
+    backups.restore(backup).await?;
+    try_join_all(nodes.iter().map(|node| disks::persist_setup(ctx, node))).await?;
+    let restored = Instant::now();
+    for started in join_all(nodes.iter().map(|node| ctx.start_server(node))).await {
+        started?;
+    }
+    try_join_all(nodes.iter().map(|node| answer(ctx, node))).await?;
+    let started = Instant::now();
+    let has_loaded = backups.load(backup).await?;
+    Ok(RestoreTimes {
+        restore: restored - began
+            + if has_loaded {
+                started.elapsed()
+            } else {
+                Duration::ZERO
+            },
+        start: started - restored,
+    })
+}

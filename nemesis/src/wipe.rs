@@ -1,0 +1,154 @@
+//! Wipe: one server crashes and loses its disk. It returns as the store prescribes: by a restart without data, or by being
+//! removed from the cluster and added again.
+//!
+//! A server that has led stays away until another one leads. Otherwise it could come back as an empty leader, and have the others
+//! copy that.
+//!
+//! Proof: its process is gone and its data directory is empty; afterwards it has caught up, and is a member if it was removed.
+
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
+use crate::kill::Kill;
+use crate::rejoin::{self, Absent};
+use crate::{
+    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    catch_up, servers,
+};
+use async_trait::async_trait;
+use checker::history::faults::{FaultColor, FaultTraits};
+use std::time::Duration;
+use systems::ServerStatus;
+use testbed::NodeId;
+
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub static DEFINITION: Definition = Definition {
+    name: "wipe",
+    description: "one server crashes, loses its disk, and returns as the store's manual prescribes",
+    least_nodes: 3,
+    needs: &[Need::Rejoin],
+    rhythm: Rhythm::Rounds(1),
+    lasts: Lasts::AsDrawn,
+    overhead_ms: 4_000,
+    targets: Targets::Any(&[Target::Follower, Target::Follower, Target::Leader]),
+    traits: |_| FaultTraits {
+        keeps_away: true,
+        removes_data: true,
+        ..servers_end(FaultColor::Ink)
+    },
+    create: |_| Box::new(Wipe::default()),
+};
+
+#[derive(Default)]
+struct Wipe {
+    kill: Kill,
+    absent: Option<Absent>,
+    /// Whether the others have been seen to have a leader without it.
+    has_failed_over: bool,
+}
+
+#[async_trait]
+impl Nemesis for Wipe {
+    fn kind(&self) -> Kind {
+        Kind::Wipe
+    }
+
+    fn limit(&self) -> Duration {
+        rejoin::LIMIT.0
+    }
+
+    fn waits(&self) -> u32 {
+        rejoin::LIMIT.1
+    }
+
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+        let mut nodes = fault.target.resolve(view, stream)?;
+        nodes.truncate(1);
+        Ok(servers::aim_at(nodes, view))
+    }
+
+    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+        let id = &aim.nodes[0];
+        // With another server down or empty, this could destroy the last copy of a write.
+        let is_whole = |view: &View| {
+            view.why_not_whole().map_or(Ok(()), |why| {
+                Err(Error::NoEffect(format!(
+                    "the cluster is degraded already: {why}"
+                )))
+            })
+        };
+        View::until(
+            ctx,
+            catch_up::timeout(ctx, FAILOVER_TIMEOUT),
+            POLL_INTERVAL,
+            is_whole,
+        )
+        .await?;
+        let mut effect = self.kill.inject(ctx, aim).await?;
+        let absent = self
+            .absent
+            .insert(Absent::new(id.clone(), &ServerStatus::default()));
+        let bytes = absent.wipe(ctx).await?;
+        crate::disks::check_empty(ctx, id).await?;
+        effect.reword(id.as_str(), |gone| {
+            format!("{gone}, and so are its {bytes} bytes of data")
+        });
+        Ok(effect)
+    }
+
+    async fn prepare_healing(&mut self, ctx: &Context) -> Result<()> {
+        let Some(absent) = &mut self.absent else {
+            return Ok(());
+        };
+        if !self.has_failed_over {
+            await_other_leader(ctx, &absent.node).await?;
+            if !ctx.servers()?.rejoins_empty() {
+                absent.remove(ctx).await?;
+            }
+            self.has_failed_over = true;
+        }
+        absent.prepare(ctx).await
+    }
+
+    async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
+        self.prepare_healing(ctx).await?;
+        let Some(absent) = &mut self.absent else {
+            return self.kill.heal(ctx).await;
+        };
+        let (mut effect, ..) = absent.bring_back(ctx).await?;
+        let way = if absent.is_removed() {
+            "removal and addition"
+        } else {
+            "restart"
+        };
+        effect.proof.insert("returned_by".into(), way.into());
+        self.absent = None;
+        self.kill.killed.clear();
+        Ok(effect)
+    }
+}
+
+/// Waits until the other servers agree on a leader among them, if the store has leaders.
+async fn await_other_leader(ctx: &Context, gone: &NodeId) -> Result<()> {
+    let look = || async {
+        let view = View::without(ctx, std::slice::from_ref(gone)).await;
+        let leader = view.leader().map(NodeId::as_str);
+        let agree = leader.is_some()
+            && view
+                .answers()
+                .all(|(_, status)| status.leader.as_deref() == leader);
+        if agree || !view.tells_leader() {
+            return Ok(());
+        }
+        Err(Error::Failed(format!(
+            "no other server has taken over from {gone}: {}",
+            view.summary()
+        )))
+    };
+    crate::until(
+        catch_up::timeout(ctx, FAILOVER_TIMEOUT),
+        POLL_INTERVAL,
+        look,
+    )
+    .await
+}

@@ -1,0 +1,136 @@
+//! A sweep over the interval between backups: what each interval loses, how long its restores take, and what it costs.
+//!
+//! The records of such a sweep count backups where others count checkpoints.
+
+use super::waiting::Summary;
+use crate::analysis::measure::Results;
+use crate::analysis::statistics::mean;
+use crate::records::backups::BackupFigures;
+use crate::records::sweep::{Cell, Interval, Measure, Repeat, Scenario, Sweep, Waited};
+
+/// The setting that such a sweep varies.
+pub const BACKUP_INTERVAL: &str = "backup.seconds";
+/// The parts of a recovery from a backup, as `phases_ms` names them.
+pub(crate) const RESTORE_PHASES: [&str; 4] = ["wait", "restore", "start", "catch-up"];
+
+/// The losses with one combination of settings.
+pub(crate) struct BackupCell<'a> {
+    pub cell: &'a Cell,
+    pub interval_s: f64,
+    /// For each loss: the acknowledged writes that were lost, and the time that they span.
+    pub lost: Vec<(u64, f64)>,
+    pub rto: Vec<Waited>,
+    /// Mean duration of each of [`RESTORE_PHASES`].
+    pub phases_ms: [Option<f64>; 4],
+    /// Means over all backups with these settings.
+    pub backup_bytes: Option<f64>,
+    pub backup_ms: Option<f64>,
+}
+
+impl Cell {
+    /// Returns the seconds between two backups, if the sweep varies them.
+    pub fn backup_interval_s(&self) -> Option<f64> {
+        self.settings.get(BACKUP_INTERVAL)?.parse().ok()
+    }
+}
+
+impl Sweep {
+    pub(crate) fn varies_backups(&self) -> bool {
+        self.varied.iter().any(|name| name == BACKUP_INTERVAL)
+    }
+}
+
+impl Repeat {
+    /// Replaces the figures of checkpoints by those of the run's backups, for a cell with a [backup
+    /// interval](Cell::backup_interval_s).
+    pub fn count_backups(&mut self, results: &Results) {
+        let figures = BackupFigures::from_checks(&results.checks).unwrap_or_default();
+        (self.cost.checkpoints, self.cost.checkpoint_bytes) = (figures.taken, figures.bytes);
+        self.cost.checkpoint_ms =
+            (figures.taken > 0).then(|| figures.seconds * 1e3 / figures.taken as f64);
+        if let Some(seconds) = figures
+            .losses
+            .iter()
+            .filter_map(|loss| loss.lost_seconds)
+            .reduce(f64::max)
+        {
+            self.lost_seconds = seconds;
+        }
+    }
+}
+
+impl<'a> BackupCell<'a> {
+    /// Returns those of a sweep, from the shortest interval.
+    pub fn all(sweep: &'a Sweep) -> Vec<Self> {
+        let cells = sweep
+            .cells
+            .iter()
+            .filter(|cell| cell.scenario == Scenario::LoseEverything);
+        let mut cells = Vec::from_iter(cells.filter_map(|cell| Self::new(sweep, cell)));
+        cells.sort_by(|a, b| a.interval_s.total_cmp(&b.interval_s));
+        cells
+    }
+
+    fn new(sweep: &'a Sweep, cell: &'a Cell) -> Option<Self> {
+        let runs = sweep
+            .repeats_of(cell.number)
+            .filter(|run| run.acknowledged > 0 && !run.recoveries.is_empty());
+        let alike = sweep
+            .cells
+            .iter()
+            .filter(|other| other.settings == cell.settings);
+        let costs = Vec::from_iter(
+            alike
+                .flat_map(|other| sweep.repeats_of(other.number))
+                .map(|run| &run.cost),
+        );
+        let backups = costs.iter().map(|cost| cost.checkpoints).sum::<u64>() as f64;
+        let per_backup = |total: f64| (backups > 0.0).then(|| total / backups);
+        let phase = |name| {
+            sweep
+                .recoveries_of(cell.number)
+                .filter_map(move |one| one.phases_ms.get(name).copied())
+        };
+        Some(Self {
+            cell,
+            interval_s: cell.backup_interval_s()?,
+            lost: runs.map(|run| (run.lost, run.lost_seconds)).collect(),
+            rto: sweep.waited(cell.number, Measure::Service),
+            phases_ms: RESTORE_PHASES.map(|name| mean(&Vec::from_iter(phase(name)))),
+            backup_bytes: per_backup(costs.iter().map(|cost| cost.checkpoint_bytes as f64).sum()),
+            backup_ms: per_backup(
+                costs
+                    .iter()
+                    .map(|cost| cost.checkpoint_ms.unwrap_or(0.0) * cost.checkpoints as f64)
+                    .sum(),
+            ),
+        })
+    }
+
+    pub fn interval(&self) -> Interval {
+        Interval::Seconds(self.interval_s)
+    }
+
+    /// Returns the time from the start of one backup to the start of the next, which cannot overlap.
+    fn period_s(&self) -> Option<f64> {
+        Some(self.interval_s.max(self.backup_ms? / 1e3))
+    }
+
+    /// Returns the RPO of a loss just before the next backup has finished. A few losses at random times rarely come near it.
+    pub fn worst_rpo_s(&self) -> Option<f64> {
+        let seen = self
+            .lost
+            .iter()
+            .map(|(_, seconds)| *seconds)
+            .reduce(f64::max)?;
+        Some(seen.max(self.period_s()? + self.backup_ms? / 1e3))
+    }
+
+    pub fn bytes_per_hour(&self) -> Option<f64> {
+        Some(self.backup_bytes? * 3_600.0 / self.period_s()?)
+    }
+
+    pub fn rto_summary(&self) -> Summary {
+        Summary::of(&self.rto)
+    }
+}

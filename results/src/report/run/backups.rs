@@ -1,0 +1,59 @@
+//! The backups of a run, and the RTO and RPO of each restore.
+
+use crate::amounts::{count, duration, optional, several, size};
+use crate::analysis::measure::Results;
+use crate::records::backups::{BackupFigures, LossFigures};
+use crate::report::document::{Rows, Section, Text, link};
+
+pub(super) fn section(results: &Results) -> Option<Section> {
+    let figures =
+        BackupFigures::from_checks(&results.checks).filter(|figures| figures.taken > 0)?;
+    let mut summary = format!(
+        "{} of {} and {} on average",
+        several(figures.taken as usize, "backup"),
+        size(figures.bytes / figures.taken),
+        duration(figures.seconds * 1e3 / figures.taken as f64)
+    );
+    if figures.incremental > 0 {
+        summary += &format!(", {} of them incremental", figures.incremental);
+    }
+    if figures.failed > 0 {
+        summary += &format!(
+            "; {} failed (backups.jsonl)",
+            several(figures.failed as usize, "attempt")
+        );
+    }
+    let section = Section::new("backups", "Backups and restores").say(Text::from(summary + "."));
+    if figures.losses.is_empty() {
+        return Some(section);
+    }
+    let fault = |loss: &LossFigures| results.faults.iter().find(|fault| fault.id == loss.fault);
+    let part = |loss: &LossFigures, at: usize| {
+        optional(fault(loss).and_then(|fault| Some(fault.restore_parts_ms()?[at])))
+    };
+    let rows = Rows::of(figures.losses.clone())
+        .number("fault", |loss| {
+            link(loss.fault, format!("#fault-{}", loss.fault))
+        })
+        .number("backup", |loss| loss.backup)
+        .number("its age", |loss| duration(loss.backup_age_s * 1e3))
+        .group("RPO")
+        .number("writes", |loss| loss.lost_writes.map(count))
+        .number("time", |loss| {
+            optional(loss.lost_seconds.map(|seconds| seconds * 1e3))
+        })
+        .group("RTO")
+        .number("total", |loss| {
+            optional(fault(loss).and_then(|fault| fault.rto.as_ref()?.first_write_ms))
+        })
+        .number("wait", |loss| part(loss, 0))
+        .number("restore", |loss| part(loss, 1))
+        .number("start", |loss| part(loss, 2))
+        .number("catch-up", |loss| part(loss, 3));
+    Some(section.say(rows).explain(
+        "RPO counts the acknowledged appends that the restored backup lacks, and the time from the first of them to the loss. \
+         What was acknowledged after the backup began may be lost, so the other checks treat it as unanswered. RTO runs from \
+         the loss to the first successful write: the fault's planned duration, the restore commands, the start until all servers \
+         respond, and the rest, such as an election or a replay.",
+    ))
+}

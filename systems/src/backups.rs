@@ -1,0 +1,80 @@
+//! Backups that are taken at intervals, and the restore of a whole cluster from one of them.
+//!
+//! Unlike an [`Archive`](crate::Archive), which a store keeps up to date by itself, backups are taken by whoever runs the test.
+
+use crate::Result;
+use async_trait::async_trait;
+use std::time::{Duration, Instant};
+use testbed::NodeId;
+
+/// The setting with the number of seconds from the start of one backup to the start of the next.
+pub const INTERVAL_SETTING: &str = "backup.seconds";
+
+/// A backup that has reported success.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Backup {
+    /// Counts from 1, over failed backups too.
+    pub number: u32,
+    /// The backups that it is an increment to, the full one first. Empty for a full backup.
+    pub bases: Vec<u32>,
+    /// The servers that it was taken on.
+    pub nodes: Vec<NodeId>,
+    pub began: Instant,
+    pub finished: Instant,
+    pub bytes: u64,
+}
+
+/// Why a cluster was not restored.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// A command of the restore failed, or a restored server exited.
+    #[error("{0}")]
+    Failed(String),
+    /// Something timed out or went wrong outside the store, which proves nothing about the backup.
+    #[error("{0}")]
+    Undecided(String),
+}
+
+impl From<crate::Error> for RestoreError {
+    fn from(error: crate::Error) -> Self {
+        Self::Undecided(error.to_string())
+    }
+}
+
+/// How backups are taken and checked.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct BackupPolicy {
+    pub interval: Duration,
+    /// Maximum duration of a backup, and of each part of a restore.
+    pub timeout: Duration,
+    /// Whether every backup is restored after the run, or only the last one and those that faults have used.
+    pub verifies_all: bool,
+    /// Whether a backup shows all keys at one moment, or each key at a moment of its own.
+    pub is_point_in_time: bool,
+}
+
+/// Systems that can be backed up and restored.
+#[async_trait]
+pub trait Backups: Send + Sync {
+    fn policy(&self) -> BackupPolicy;
+    /// Returns an error that names a program that backups need and that is not installed.
+    fn check_installed(&self) -> Result<()>;
+    /// Takes the next backup, full or incremental. Returns `None` if backups are suspended, or were meanwhile.
+    async fn take(&self) -> Result<Option<Backup>>;
+    /// Returns the backups that have succeeded, the oldest first.
+    fn taken(&self) -> Vec<Backup>;
+    /// Returns the newest backup, if it is of the present cluster and not of one that has been lost since.
+    fn newest(&self) -> Option<Backup>;
+    /// Abandons the backup that is being taken, and takes none until a restore is complete or [`Self::resume`] is called.
+    fn suspend(&self);
+    fn resume(&self);
+    /// Deletes the files of all backups but these.
+    async fn remove_except(&self, kept: &[u32]) -> Result<()>;
+    /// Replaces the data of all servers, which must be stopped. Clients are refused until the restore is complete.
+    async fn restore(&self, backup: &Backup) -> std::result::Result<(), RestoreError>;
+    /// Completes the restore once the servers have been started. Returns whether the data were loaded only now.
+    async fn load(&self, backup: &Backup) -> std::result::Result<bool, RestoreError>;
+}

@@ -1,0 +1,349 @@
+//! The section `backup` of a description: how backups are taken, and how a cluster is restored from them.
+//!
+//! A backup is a directory on the node that took it, beside the data and never under a fault. A restore gets a private copy in
+//! which the increments are laid over their full backup (`files`). `catalog` remembers the backups, and keeps clients away from
+//! a cluster that is being restored.
+
+mod catalog;
+mod files;
+
+pub(super) use catalog::Catalog;
+
+use super::ask::Ask;
+use super::description::{Setting, Within};
+use super::steps::Steps;
+use super::upkeep::Where;
+use super::{Described, OnNode, programs};
+use crate::backups::{Backup, BackupPolicy, INTERVAL_SETTING, RestoreError};
+use crate::{Backups, Error, Result, Servers, System};
+use async_trait::async_trait;
+use futures::future::{join_all, try_join_all};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+const FULL_EVERY_SETTING: &str = "backup.full-every";
+const VERIFY_SETTING: &str = "backup.verify";
+const MIN_DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Section {
+    #[serde(default)]
+    servers: Where,
+    full: Steps,
+    #[serde(default)]
+    incremental: Steps,
+    /// Performed on each node before its server starts.
+    #[serde(default)]
+    restore: Steps,
+    /// Performed on one server of the running cluster.
+    #[serde(default)]
+    load: Steps,
+    #[serde(default)]
+    consistency: Consistency,
+    /// Programs that must be installed, besides those that the commands begin with.
+    #[serde(default)]
+    needs: Vec<String>,
+    /// The Debian package that has them.
+    package: Option<String>,
+    timeout: Option<Within>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Consistency {
+    #[default]
+    PointInTime,
+    PerKey,
+}
+
+impl Section {
+    pub fn procedures(&self) -> [(&'static str, &[Ask]); 4] {
+        [
+            ("backup.full", &self.full.0),
+            ("backup.incremental", &self.incremental.0),
+            ("backup.restore", &self.restore.0),
+            ("backup.load", &self.load.0),
+        ]
+    }
+
+    /// Adds the settings of backups that the description does not define itself.
+    pub fn add_settings(&self, settings: &mut BTreeMap<String, Setting>) {
+        let mut add = |key: &str, default, allowed, help| {
+            settings
+                .entry(key.to_owned())
+                .or_insert_with(|| Setting::built_in(default, allowed, help));
+        };
+        let help = "seconds between two backups; if it is set, backups are taken even without `lose-everything`";
+        add(INTERVAL_SETTING, "5", Ok((1, 86_400)), help);
+        let help = "the backups that are restored after the run: all, or the last one and those that faults have used";
+        add(VERIFY_SETTING, "all", Err(&["all", "last"]), help);
+        if !self.incremental.0.is_empty() {
+            add(
+                FULL_EVERY_SETTING,
+                "4",
+                Ok((1, 1_000_000)),
+                "one in so many backups is a full one",
+            );
+        }
+    }
+
+    /// Returns the path of a wrong field, and the problem.
+    pub fn check(
+        &self,
+        settings: &BTreeMap<String, Setting>,
+    ) -> std::result::Result<(), (&'static str, String)> {
+        if self.full.0.is_empty() {
+            return Err(("backup.full", "a request or a command is needed".into()));
+        }
+        if self.restore.0.is_empty() && self.load.0.is_empty() {
+            return Err(("backup", "`restore` or `load` is needed".into()));
+        }
+        if self.restore.0.iter().any(|step| step.command.is_empty()) {
+            let problem = "it runs before the servers start, so each step must be a `command`; requests belong under `load`";
+            return Err(("backup.restore", problem.into()));
+        }
+        for key in [INTERVAL_SETTING, FULL_EVERY_SETTING] {
+            if settings
+                .get(key)
+                .is_some_and(|setting| setting.from.is_none_or(|from| from == 0))
+            {
+                return Err((
+                    "settings",
+                    format!("`{key}` must be a number with `from: 1` or more"),
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Described {
+    fn backup_section(&self) -> Result<&Section> {
+        let section = self.extensions.backup.as_ref();
+        section.ok_or_else(|| self.can_t("take a backup"))
+    }
+
+    fn number_setting(&self, key: &str) -> u64 {
+        let settings = self.deployment.settings.lock();
+        settings
+            .get(key)
+            .and_then(|value| value.parse().ok())
+            .unwrap_or(1)
+    }
+
+    /// Takes an incremental backup if one is due and possible, and otherwise a full one.
+    async fn take_next(&self, number: u32) -> Result<Backup> {
+        let section = self.backup_section()?;
+        let servers = self.running_servers(None).await?;
+        let is_due =
+            |base: &Backup| base.bases.len() as u64 + 1 < self.number_setting(FULL_EVERY_SETTING);
+        if let Some(base) = self.catalog.next_base().filter(is_due) {
+            // An increment fits only the backups of the same server.
+            let mut same = servers.clone();
+            same.retain(|server| base.nodes.contains(server.node().id()));
+            if same.len() == base.nodes.len()
+                && let Ok(backup) = self.take_on(&same, number, Some(&base)).await
+            {
+                return Ok(backup);
+            }
+        }
+        if section.servers == Where::Each {
+            if servers.len() < self.deployment.env()?.nodes().len() {
+                return Err(Error::Failed("a server is down".into()));
+            }
+            return self.take_on(&servers, number, None).await;
+        }
+        let mut first_error = None;
+        for server in servers {
+            match self.take_on(&[server], number, None).await {
+                Ok(backup) => return Ok(backup),
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        Err(first_error.unwrap_or_else(|| Error::Failed("no server runs".into())))
+    }
+
+    async fn take_on(
+        &self,
+        servers: &[OnNode],
+        number: u32,
+        base: Option<&Backup>,
+    ) -> Result<Backup> {
+        let [full, incremental, ..] = self.backup_section()?.procedures();
+        let (path, steps) = if base.is_some() { incremental } else { full };
+        let began = Instant::now();
+        let taking = servers.iter().cloned().map(|mut server| async move {
+            let directory = files::create(&server, number).await?;
+            server
+                .values
+                .insert("backup", directory.display().to_string());
+            server.values.insert("backup.number", number.to_string());
+            if let Some(base) = base {
+                let base = files::directory(&server, base.number);
+                server.values.insert("base", base.display().to_string());
+            }
+            self.perform(server.clone(), path, steps, self.policy().timeout)
+                .await?;
+            files::keep(&server, &directory).await
+        });
+        let sizes = join_all(taking)
+            .await
+            .into_iter()
+            .collect::<Result<Vec<u64>>>()?;
+        Ok(Backup {
+            number,
+            bases: base.map_or(Vec::new(), |base| {
+                [&base.bases[..], &[base.number]].concat()
+            }),
+            nodes: servers
+                .iter()
+                .map(|server| server.node().id().clone())
+                .collect(),
+            began,
+            finished: Instant::now(),
+            bytes: sizes.iter().sum(),
+        })
+    }
+
+    /// Returns a node with `{backup}` as its copy of this backup.
+    async fn with_copy(&self, mut node: OnNode, backup: &Backup) -> Result<OnNode> {
+        let own = backup
+            .nodes
+            .iter()
+            .find(|source| *source == node.node().id());
+        let source = self.deployment.on(own.unwrap_or(&backup.nodes[0]))?;
+        let copy = files::copy(&source, &node, backup, self.policy().timeout).await?;
+        node.values.insert("backup", copy.display().to_string());
+        Ok(node)
+    }
+}
+
+#[async_trait]
+impl Backups for Described {
+    fn policy(&self) -> BackupPolicy {
+        let section = self.extensions.backup.as_ref();
+        let timeout = section.and_then(|section| section.timeout);
+        let verified = self.deployment.settings.lock().get(VERIFY_SETTING).cloned();
+        BackupPolicy {
+            interval: Duration::from_secs(self.number_setting(INTERVAL_SETTING)),
+            timeout: timeout.map_or(MIN_DEFAULT_TIMEOUT.max(self.answers_within()), |timeout| {
+                timeout.0
+            }),
+            verifies_all: verified.as_deref() != Some("last"),
+            is_point_in_time: section
+                .is_some_and(|section| section.consistency == Consistency::PointInTime),
+        }
+    }
+
+    fn check_installed(&self) -> Result<()> {
+        let (section, description) = (self.backup_section()?, self.description);
+        if !self.deployment.installation.is_this_machine() {
+            return Ok(());
+        }
+        let settings = self.deployment.settings.lock();
+        let steps = section
+            .procedures()
+            .into_iter()
+            .flat_map(|(_, steps)| steps);
+        let programs =
+            steps.filter_map(|step| Some(programs::outline(step.command.first()?, &settings)));
+        let mut needed = programs
+            .chain(section.needs.iter().cloned())
+            .filter(|word| programs::is_installed(word));
+        match needed.find(|word| {
+            programs::find(word, &description.folder, &description.server.paths).is_none()
+        }) {
+            None => Ok(()),
+            Some(program) => Err(Error::Setting(format!(
+                "backups of {} need the program `{program}`, which is not installed{}",
+                description.system,
+                section
+                    .package
+                    .as_ref()
+                    .map_or(String::new(), |package| format!(
+                        "; on Debian: apt-get install {package}"
+                    ))
+            ))),
+        }
+    }
+
+    async fn take(&self) -> Result<Option<Backup>> {
+        self.catalog.record(|number| self.take_next(number)).await
+    }
+
+    fn taken(&self) -> Vec<Backup> {
+        self.catalog.all()
+    }
+
+    fn newest(&self) -> Option<Backup> {
+        self.catalog.newest()
+    }
+
+    fn suspend(&self) {
+        self.catalog.suspend();
+    }
+
+    fn resume(&self) {
+        self.catalog.resume();
+    }
+
+    async fn remove_except(&self, kept: &[u32]) -> Result<()> {
+        for node in self.deployment.env()?.nodes() {
+            files::remove_except(
+                &self.deployment.on(node.id())?,
+                self.catalog.attempts(),
+                kept,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn restore(&self, backup: &Backup) -> std::result::Result<(), RestoreError> {
+        let (section, env) = (self.backup_section()?, self.deployment.env()?);
+        self.catalog.begin_restore();
+        try_join_all(env.nodes().iter().map(|node| self.wipe(node.id()))).await?;
+        self.deployment.forget_cluster();
+        let restoring = env.nodes().iter().map(|node| async move {
+            let node = self.deployment.on(node.id())?;
+            node.prepare().await?;
+            if !section.restore.0.is_empty() {
+                let node = self.with_copy(node, backup).await?;
+                self.perform(
+                    node,
+                    "backup.restore",
+                    &section.restore.0,
+                    self.policy().timeout,
+                )
+                .await?;
+            }
+            Ok::<_, RestoreError>(())
+        });
+        join_all(restoring)
+            .await
+            .into_iter()
+            .collect::<std::result::Result<(), _>>()?;
+        if section.load.0.is_empty() {
+            self.catalog.admit_clients();
+        }
+        Ok(())
+    }
+
+    async fn load(&self, backup: &Backup) -> std::result::Result<bool, RestoreError> {
+        let (steps, timeout) = (&self.backup_section()?.load.0, self.policy().timeout);
+        if !steps.is_empty() {
+            self.formed.store(false, Ordering::Relaxed);
+            self.ready(timeout).await?;
+            let server = self.running_servers(None).await?.into_iter().next();
+            let server = server.ok_or_else(|| Error::Failed("no server runs".into()))?;
+            let server = self.with_copy(server, backup).await?;
+            self.perform(server, "backup.load", steps, timeout).await?;
+        }
+        self.catalog.admit_clients();
+        self.catalog.resume();
+        Ok(!steps.is_empty())
+    }
+}

@@ -1,0 +1,133 @@
+//! Where backups are on a node, and how they get to another one.
+
+use crate::Result;
+use crate::backups::Backup;
+use crate::described::OnNode;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Maximum number of bytes that pass through the controller at a time, between two other machines.
+const CHUNK_BYTES: u64 = 16 << 20;
+
+fn root(node: &OnNode) -> PathBuf {
+    node.node().dir().join("backups")
+}
+
+pub fn directory(node: &OnNode, number: u32) -> PathBuf {
+    root(node).join(number.to_string())
+}
+
+/// Creates the empty directory of a backup.
+pub async fn create(node: &OnNode, number: u32) -> Result<PathBuf> {
+    recreate(node, directory(node, number)).await
+}
+
+async fn recreate(node: &OnNode, directory: PathBuf) -> Result<PathBuf> {
+    node.node().remove_folder(&directory).await?;
+    node.node().make_folder(&directory).await?;
+    Ok(directory)
+}
+
+/// Deletes those of the backups up to number `last` that are not to be kept.
+pub async fn remove_except(node: &OnNode, last: u32, kept: &[u32]) -> Result<()> {
+    if kept.is_empty() {
+        return Ok(node.node().remove_folder(&root(node)).await?);
+    }
+    for number in (1..=last).filter(|number| !kept.contains(number)) {
+        node.node().remove_folder(&directory(node, number)).await?;
+    }
+    Ok(())
+}
+
+/// Makes a backup survive a reset of its machine, and returns its size.
+pub async fn keep(node: &OnNode, directory: &Path) -> Result<u64> {
+    if node.deployment.installation.elsewhere {
+        shell(
+            node,
+            "backup",
+            r#"sync -f "$1""#,
+            &[directory],
+            Duration::from_secs(60),
+        )
+        .await?;
+    }
+    Ok(node.node().bytes(directory).await?)
+}
+
+/// Copies a backup over its bases into a new directory of `to`, and returns that directory.
+pub async fn copy(
+    from: &OnNode,
+    to: &OnNode,
+    backup: &Backup,
+    timeout: Duration,
+) -> Result<PathBuf> {
+    let copy = recreate(to, root(to).join("restore")).await?;
+    for number in backup.bases.iter().chain([&backup.number]) {
+        let source = directory(from, *number);
+        if to.deployment.installation.elsewhere && from.node().id() != to.node().id() {
+            transfer((from, &source), (to, &copy), timeout).await?;
+        } else {
+            shell(
+                to,
+                "backup",
+                r#"cp -Rpf "$1/." "$2""#,
+                &[&source, &copy],
+                timeout,
+            )
+            .await?;
+        }
+    }
+    Ok(copy)
+}
+
+/// Copies the contents of a directory to another machine, as a tar archive.
+async fn transfer(
+    (from, source): (&OnNode, &Path),
+    (to, copy): (&OnNode, &Path),
+    timeout: Duration,
+) -> Result<()> {
+    let name = format!("to-{}", to.node().id());
+    let archive = recreate(from, root(from).join(&name)).await?.join("tar");
+    let chunks = recreate(to, root(to).join("chunks")).await?;
+    shell(
+        from,
+        &name,
+        r#"tar -C "$1" -cf "$2" ."#,
+        &[source, &archive],
+        timeout,
+    )
+    .await?;
+    for offset in (0..from.node().bytes(&archive).await?).step_by(CHUNK_BYTES as usize) {
+        let chunk = from
+            .node()
+            .read(&archive, Some(offset), CHUNK_BYTES)
+            .await?;
+        to.node()
+            .write(&chunks.join(format!("{offset:020}")), &chunk)
+            .await?;
+    }
+    shell(
+        to,
+        "backup",
+        r#"cat "$1"/* | tar -C "$2" -xf -"#,
+        &[&chunks, copy],
+        timeout,
+    )
+    .await
+}
+
+async fn shell(
+    node: &OnNode,
+    log: &str,
+    script: &str,
+    paths: &[&Path],
+    timeout: Duration,
+) -> Result<()> {
+    let shell = ["/bin/sh", "-c", script, "sh"].map(str::to_owned);
+    let words = Vec::from_iter(
+        shell
+            .into_iter()
+            .chain(paths.iter().map(|path| path.display().to_string())),
+    );
+    Ok(node.run_logged(&words, script, log, timeout).await?)
+}

@@ -1,0 +1,88 @@
+//! Runs one command on a node, and waits for its exit code.
+
+use super::on_node::OnNode;
+use super::steps::StepError;
+use crate::{Result, last_words};
+use std::sync::Arc;
+use std::time::Duration;
+use testbed::{Node, Process, ProcessState, Program, Signal};
+
+/// Minimum timeout of a command that prepares a node.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Kills a command that has timed out or has been abandoned.
+struct Running(Arc<dyn Node>, Option<Process>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let (Some(process), Ok(runtime)) = (self.1.take(), tokio::runtime::Handle::try_current())
+        {
+            let node = self.0.clone();
+            runtime.spawn(async move { node.signal(&process, Signal::Kill).await });
+        }
+    }
+}
+
+impl OnNode {
+    /// Runs a command with the store's programs.
+    pub(super) async fn run(&self, words: &[String]) -> Result<()> {
+        self.run_outside(&self.placed(words.to_vec(), None)?, &words.join(" "))
+            .await
+    }
+
+    /// Runs a command with the programs of the node's machine. An error calls it `shown`.
+    pub(super) async fn run_outside(&self, words: &[String], shown: &str) -> Result<()> {
+        let declared = self.deployment.description.server.answers_within;
+        let timeout = declared.map_or(PREPARE_TIMEOUT, |within| within.0.max(PREPARE_TIMEOUT));
+        Ok(self.run_logged(words, shown, "prepare", timeout).await?)
+    }
+
+    /// Like [`Self::run_outside`], with the output appended to `NAME.log`. Commands that run at the same time need different names.
+    pub(super) async fn run_logged(
+        &self,
+        words: &[String],
+        shown: &str,
+        name: &str,
+        timeout: Duration,
+    ) -> std::result::Result<(), StepError> {
+        let (node, id) = (&self.node, self.node.id());
+        let [log, code] = ["log", "code"].map(|suffix| node.dir().join(format!("{name}.{suffix}")));
+        // Nodes do not report exit codes, so a shell writes it to a file. That stays empty if the shell is killed.
+        node.write(&code, b"").await?;
+        let logged_before = node.bytes(&log).await.unwrap_or(0);
+        let script = r#"code=$0; "$@"; echo $? > "$code""#;
+        let shell = [
+            "-c".to_owned(),
+            script.to_owned(),
+            code.display().to_string(),
+        ];
+        let program = self.as_user(Program {
+            path: "/bin/sh".into(),
+            args: [&shell, words].concat(),
+            env: self.environment()?,
+            log: log.clone(),
+        });
+        let process = node.spawn(&program).await?;
+        let mut running = Running(node.clone(), Some(process.clone()));
+        let exited = node
+            .await_state(&process, ProcessState::Gone, timeout)
+            .await;
+        exited.map_err(|error| {
+            StepError::unanswered(format!("{id}: `{shown}` did not finish: {error}"))
+        })?;
+        running.1 = None;
+        let code = node.read(&code, None, 16).await?;
+        let code = match String::from_utf8_lossy(&code).trim() {
+            "0" => return Ok(()),
+            "" => return Err(StepError::unanswered(format!("{id}: `{shown}` was killed"))),
+            code => code.to_owned(),
+        };
+        let logged = node.bytes(&log).await?.saturating_sub(logged_before);
+        let output = node.read(&log, None, logged.min(last_words::BYTES)).await?;
+        Err(StepError::refused(format!(
+            "{id}: `{shown}` ended with {code}; its log {} ends:\n{}",
+            log.display(),
+            last_words::of(&String::from_utf8_lossy(&output))
+        )))
+    }
+}

@@ -1,0 +1,178 @@
+//! The sections `members` and `wipe` of a description: how servers leave the cluster, and how they enter it without data.
+
+use super::Described;
+use super::answer::plain;
+use super::ask::Ask;
+use super::steps::Steps;
+use crate::{Error, Result};
+use serde::Deserialize;
+use serde_json::Value;
+use std::time::Duration;
+use testbed::NodeId;
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Section {
+    list: Ask,
+    pub remove: Steps,
+    /// Performed before the server starts.
+    #[serde(default)]
+    pub add: Steps,
+    /// Performed once it runs.
+    #[serde(default)]
+    pub promote: Steps,
+    #[serde(default)]
+    pub keeps_data: bool,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Wipe {
+    /// Performed on every node that joins without data, before its server starts.
+    prepare: Steps,
+    pub finish: Steps,
+    /// Whether the server is removed from the cluster and added again, as it is without this section.
+    pub replace: bool,
+}
+
+impl Section {
+    pub fn procedures(&self) -> [(&'static str, &[Ask]); 4] {
+        [
+            ("members.list", std::slice::from_ref(&self.list)),
+            ("members.remove", &self.remove.0),
+            ("members.add", &self.add.0),
+            ("members.promote", &self.promote.0),
+        ]
+    }
+
+    /// Returns the path of a wrong field, and the problem.
+    pub fn check(&self) -> std::result::Result<(), (&'static str, String)> {
+        if self.list.value.is_none() {
+            return Err((
+                "members.list",
+                "`value` is needed: the place of the members in the response".into(),
+            ));
+        }
+        if self.remove.0.is_empty() {
+            return Err(("members.remove", "a request or a command is needed".into()));
+        }
+        Ok(())
+    }
+}
+
+impl Wipe {
+    pub fn procedures(&self) -> [(&'static str, &[Ask]); 2] {
+        [
+            ("wipe.prepare", &self.prepare.0),
+            ("wipe.finish", &self.finish.0),
+        ]
+    }
+}
+
+pub(super) fn section(system: &Described) -> Result<&Section> {
+    let section = system.extensions.members.as_ref();
+    section.ok_or_else(|| system.can_t("change its members"))
+}
+
+/// Returns the members, as the leader or else another server than `except` lists them.
+pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<NodeId>> {
+    let request = &section(system)?.list;
+    let mut first_error = None;
+    for node in system.running_servers(Some(except)).await? {
+        let node = node.with_target(Some(except.clone()));
+        let response = system.ask(request, &node, LIST_TIMEOUT).await;
+        let listed = response.and_then(|response| {
+            let value = request
+                .value
+                .as_ref()
+                .map_or(Ok(Value::Null), |place| place.read(&response))?;
+            let members = named_in(system, &value).map_err(|error| error.to_string())?;
+            // Otherwise a wrong `value` would prove every removal.
+            if members.is_empty() {
+                return Err(format!(
+                    "its `value` names no node by name, id or address: {}",
+                    response.in_short()
+                ));
+            }
+            Ok(members)
+        });
+        match listed {
+            Ok(members) => return Ok(members),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    let error = first_error.unwrap_or_else(|| "no other server runs".into());
+    Err(Error::Failed(format!("members.list: {error}")))
+}
+
+/// Returns the nodes that a list or a text names.
+fn named_in(system: &Described, value: &Value) -> Result<Vec<NodeId>> {
+    let (env, text) = (system.deployment.env()?, plain(value).unwrap_or_default());
+    let ids = system.deployment.state.lock().names.clone();
+    let is_named = |node: &&std::sync::Arc<dyn testbed::Node>| {
+        let ids = ids
+            .iter()
+            .filter(|(_, of)| *of == node.id())
+            .map(|(id, _)| id.clone());
+        let mut names = ids.chain([node.id().to_string(), node.addr().to_string()]);
+        names.any(|name| contains_word(&text, &name))
+    };
+    Ok(env
+        .nodes()
+        .iter()
+        .filter(is_named)
+        .map(|node| node.id().clone())
+        .collect())
+}
+
+/// Returns whether `word` occurs in `text` other than as part of a longer name, number or address.
+fn contains_word(text: &str, word: &str) -> bool {
+    let continues = |neighbor: char| neighbor.is_alphanumeric() || neighbor == '.';
+    text.match_indices(word).any(|(at, _)| {
+        !text[..at].ends_with(continues) && !text[at + word.len()..].starts_with(continues)
+    })
+}
+
+/// Writes the files of a node without data, and performs `wipe.prepare`.
+pub(super) async fn prepare_empty(
+    system: &Described,
+    id: &NodeId,
+    timeout: Duration,
+) -> Result<()> {
+    system
+        .deployment
+        .state
+        .lock()
+        .absent
+        .take_if(|absent| absent == id);
+    system.deployment.on(id)?.prepare().await?;
+    match &system.extensions.wipe {
+        Some(wipe) if !wipe.prepare.0.is_empty() => {
+            system
+                .perform_on(id, "wipe.prepare", &wipe.prepare.0, timeout)
+                .await
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::contains_word;
+
+    #[test]
+    fn a_member_is_not_mistaken_for_one_whose_name_or_address_is_longer() {
+        let listed = r#"["http://10.0.0.12:2380","n10","n3"]"#;
+        for (word, is_listed) in [
+            ("10.0.0.12", true),
+            ("10.0.0.1", false),
+            ("n1", false),
+            ("n3", true),
+            ("12", false),
+        ] {
+            assert_eq!(contains_word(listed, word), is_listed, "{word}");
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! An operator's procedure: requests and commands that are performed on one server, one after the other.
+
+use super::answer::{Place, plain};
+use super::ask::{Ask, Several};
+use super::template::Check;
+use super::{Described, OnNode};
+use crate::backups::RestoreError;
+use crate::{Error, Result};
+use std::time::Duration;
+use testbed::NodeId;
+use tokio::time::{Instant, sleep};
+
+/// Pause before a procedure that has failed on every server is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Maximum length of a command in a message.
+const MAX_SHOWN_CHARS: usize = 160;
+
+pub(super) type Steps = Several<Ask>;
+
+/// Why a step did not succeed.
+#[derive(Debug)]
+pub(super) struct StepError {
+    message: String,
+    /// Whether the server or the command has reported the failure.
+    is_refusal: bool,
+}
+
+impl StepError {
+    pub fn refused(message: String) -> Self {
+        Self {
+            message,
+            is_refusal: true,
+        }
+    }
+
+    pub fn unanswered(message: String) -> Self {
+        Self {
+            message,
+            is_refusal: false,
+        }
+    }
+}
+
+impl From<Error> for StepError {
+    fn from(error: Error) -> Self {
+        Self::unanswered(error.to_string())
+    }
+}
+
+impl From<testbed::Error> for StepError {
+    fn from(error: testbed::Error) -> Self {
+        Self::unanswered(error.to_string())
+    }
+}
+
+impl From<StepError> for Error {
+    fn from(error: StepError) -> Self {
+        Self::Failed(error.message)
+    }
+}
+
+impl From<StepError> for RestoreError {
+    fn from(error: StepError) -> Self {
+        if error.is_refusal {
+            Self::Failed(error.message)
+        } else {
+            Self::Undecided(error.message)
+        }
+    }
+}
+
+/// Checks the steps of a procedure, in which `{value}` is what an earlier step has read.
+pub(super) fn check(steps: &[Ask], known: Check<'_>) -> std::result::Result<(), String> {
+    let mut has_value = false;
+    for step in steps {
+        let known: Check<'_> = &|name| match name.name.as_str() {
+            "value" if has_value => Ok(()),
+            "value" => Err("`{value}` needs a request before it that reads a `value`".into()),
+            _ => known(name),
+        };
+        step.check(known)?;
+        let mut wanted = step.ok.templates().flat_map(|text| text.names());
+        let is_known = |name: &&_| known(name).is_ok() || step.names.contains_key(&name.name);
+        if let Some(name) =
+            wanted.find(|name| !is_known(name) && name.name.parse::<Place>().is_err())
+        {
+            known(name)?;
+        }
+        has_value |= step.value.is_some();
+    }
+    Ok(())
+}
+
+impl Described {
+    /// Performs the procedure at `path` of the description on one server. Each step may take `timeout`.
+    pub(super) async fn perform(
+        &self,
+        mut node: OnNode,
+        path: &str,
+        steps: &[Ask],
+        timeout: Duration,
+    ) -> std::result::Result<(), StepError> {
+        let id = node.node().id().clone();
+        for step in steps {
+            if !step.command.is_empty() {
+                let words = node.command(&step.command, path)?;
+                let shown = text::shown::short(&words.join(" "), MAX_SHOWN_CHARS).to_string();
+                let section = path.split('.').next().unwrap_or(path);
+                let placed = node.placed(words, None)?;
+                node.run_logged(&placed, &shown, section, timeout).await?;
+                continue;
+            }
+            let message = |why: String| format!("{id}: {why}");
+            let response = self.send(step, &node, &node, timeout).await;
+            let response = response.map_err(|why| StepError::unanswered(message(why)))?;
+            if !step.done(&response, &node) {
+                return Err(StepError::refused(message(response.in_short())));
+            }
+            if let Some(place) = &step.value {
+                let value = place
+                    .read(&response)
+                    .map_err(|why| StepError::refused(message(why)))?;
+                match plain(&value) {
+                    Some(value) => node.values.insert("value", value.into_owned()),
+                    None => node.values.remove("value"),
+                };
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the servers that run, other than `except`, with the leader first.
+    pub(super) async fn running_servers(&self, except: Option<&NodeId>) -> Result<Vec<OnNode>> {
+        let env = self.deployment.env()?;
+        let leader = self.leader(env.as_ref()).await;
+        let mut nodes = self.deployment.present(env.as_ref());
+        nodes.retain(|node| Some(node) != except && self.processes.get(node).is_some());
+        nodes.sort_by_key(|node| Some(node) != leader.as_ref());
+        nodes.iter().map(|node| self.deployment.on(node)).collect()
+    }
+
+    /// Performs a procedure about `target` on another server. It is repeated until it succeeds on one, or `timeout` is over.
+    pub(super) async fn perform_for(
+        &self,
+        target: &NodeId,
+        path: &str,
+        steps: Option<&Steps>,
+        timeout: Duration,
+    ) -> Result<()> {
+        let Some(steps) = steps.filter(|steps| !steps.0.is_empty()) else {
+            return Ok(());
+        };
+        let attempt = || async {
+            let mut first_error = None;
+            for node in self.running_servers(Some(target)).await? {
+                let node = node.with_target(Some(target.clone()));
+                match self.perform(node, path, &steps.0, timeout / 2).await {
+                    Ok(()) => return Ok(()),
+                    Err(error) => first_error = first_error.or(Some(error.into())),
+                }
+            }
+            Err(first_error.unwrap_or_else(|| Error::Failed("no other server runs".into())))
+        };
+        retry(path, timeout, attempt).await
+    }
+
+    /// Performs a procedure on a node itself, with `{leader}` as another server that leads. It is repeated like [`Self::perform_for`].
+    pub(super) async fn perform_on(
+        &self,
+        id: &NodeId,
+        path: &str,
+        steps: &[Ask],
+        timeout: Duration,
+    ) -> Result<()> {
+        let attempt = || async {
+            let mut node = self.deployment.on(id)?;
+            node.leader = self
+                .leader(node.env.as_ref())
+                .await
+                .filter(|leader| leader != id);
+            Ok(self.perform(node, path, steps, timeout).await?)
+        };
+        retry(path, timeout, attempt).await
+    }
+}
+
+async fn retry<F: Future<Output = Result<()>>>(
+    path: &str,
+    timeout: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<()> {
+    let deadline = Instant::now() + timeout;
+    while let Err(error) = attempt().await {
+        if Instant::now() + RETRY_PAUSE >= deadline {
+            return Err(Error::Failed(format!(
+                "{path} did not succeed within {timeout:?}: {error}"
+            )));
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! What the fault `lag` can know and do about a system's snapshots, besides reading its status.
+
+use crate::Result;
+use async_trait::async_trait;
+use testbed::NodeId;
+
+/// How a follower is left behind, and how its snapshot transfer is recognized.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SnapshotRules {
+    /// A follower that logs a line with one of these has installed a snapshot.
+    pub installed: Vec<String>,
+    /// A follower that logs a line with one of these needs [`Snapshots::repair`].
+    pub stranded: Vec<String>,
+    /// A further log with such lines, relative to the node's directory.
+    pub log_file: Option<String>,
+    /// Whether the follower is killed instead of partitioned, for stores that fetch a snapshot only when they start.
+    pub kills: bool,
+    /// Bytes of writes that servers retain for absent followers; 0 if unknown.
+    pub retained_bytes: u64,
+}
+
+/// Systems whose snapshots can be triggered or recognized.
+#[async_trait]
+pub trait Snapshots: Send + Sync {
+    fn rules(&self) -> SnapshotRules;
+    /// Makes a server write a snapshot and compact its log, if it can be told to.
+    async fn take(&self, node: &NodeId) -> Result<()>;
+    /// Does what an operator does for a follower that cannot catch up by itself.
+    async fn repair(&self, node: &NodeId) -> Result<()>;
+}
