@@ -16,6 +16,7 @@ settings:
     help: "growth of the append-only file, from which Redis starts, until it is rewritten; 0: never"
     means: interval-percent
   auto-aof-rewrite-min-size: {default: 8mb, help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
+  repl-backlog-size: {default: 1048576, from: 16384, to: 1073741824, help: bytes of recent writes kept for replicas; one that misses more needs a full resynchronization}
   down-after.ms: {default: 1000, from: 100, to: 600000, help: without an answer before a Sentinel takes a server for down}
   min-replicas-to-write:
     default: 0
@@ -37,6 +38,7 @@ server:
       auto-aof-rewrite-percentage {set.auto-aof-rewrite-percentage}
       auto-aof-rewrite-min-size {set.auto-aof-rewrite-min-size}
       save "{set.save}"
+      repl-backlog-size {set.repl-backlog-size}
       repl-diskless-sync-delay 0
       crash-memcheck-enabled no
       replica-announce-ip {addr}
@@ -52,6 +54,24 @@ server:
       sentinel announce-ip {addr}
       sentinel down-after-milliseconds main {set.down-after.ms}
       sentinel failover-timeout main 5000
+    backup.sh: |
+      # Arguments: the number of replicas, and the directory of the backup.
+      cli() {{ redis-cli -h {addr} "$@" 2>&1 | tr -d '\r'; }}
+      fail() {{ echo "$*" >&2; exit 1; }}
+      # A deposed master still accepts writes. If every replica acknowledges a message, none has been promoted.
+      probe=$(printf 'PUBLISH backup probe\nWAIT %s 2000\nINFO replication\n' "$1" | cli)
+      acks=$(echo "$probe" | sed -n 2p)
+      [ "$acks" = "$1" ] || fail "cannot prove that this server is the master: WAIT for $1 replicas returned: $acks"
+      replid=$(echo "$probe" | grep '^master_replid:') || fail "the server does not respond"
+      # A save that is already running began too early.
+      until reply=$(cli BGSAVE); [ "$reply" = "Background saving started" ]; do
+        case $reply in *"in progress"* | *"child process"*) sleep 0.1 ;; *) fail "BGSAVE: $reply" ;; esac
+      done
+      while info=$(cli INFO); echo "$info" | grep -qx rdb_bgsave_in_progress:1; do sleep 0.1; done
+      # A restart or a resynchronization aborts the save and leaves the status `ok`, but changes the replication id.
+      echo "$info" | grep -qx "$replid" || fail "the server was restarted or demoted during BGSAVE"
+      echo "$info" | grep -qx rdb_last_bgsave_status:ok || fail "BGSAVE failed"
+      cp "{data}/dump.rdb" "$2"
   texts:
     role: {first: "", others: "replicaof {first.addr} 6379"}
   start: [redis-server, "{dir}/redis.conf"]
@@ -72,6 +92,24 @@ server:
       leads: {json.0: "{addr}"}
       tells: {leader: json.0}
   transfer: {port: 26379, redis: [SENTINEL, FAILOVER, main]}
+
+snapshots:
+  # The line begins with MASTER in Redis, and with PRIMARY in Valkey.
+  installed: ["<-> REPLICA sync: Finished with success"]
+  retains: "{set.repl-backlog-size}"
+
+# The files of a new node name the first server as the master. If that one started empty, its replicas would copy it.
+wipe:
+  prepare:
+    - command: [sed, -i, -e, "$a replicaof {leader.addr} 6379", -e, /^replicaof/d, "{dir}/redis.conf"]
+    - command: [sed, -i, "s/^sentinel monitor main [^ ]*/sentinel monitor main {leader.addr}/", "{dir}/sentinel.conf"]
+
+backup:
+  needs: [redis-cli]
+  package: redis-tools
+  full: {command: [sh, "{dir}/backup.sh", "{others}", "{backup}"]}
+  # With `appendonly yes`, Redis ignores dump.rdb and starts empty. An RDB file is also a valid append-only file.
+  restore: {command: [cp, "{backup}/dump.rdb", "{data}/appendonly.aof"]}
 
 upkeep:
   # ERR: a rewrite is under way already.
