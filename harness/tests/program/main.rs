@@ -1,6 +1,7 @@
 //! The `shakedown` program from outside, as its users meet it.
 
 mod archive;
+mod backups;
 mod bisect;
 mod blame;
 mod board;
@@ -15,6 +16,7 @@ mod filesystem;
 mod gc;
 mod images;
 mod kept;
+mod membership;
 mod parts;
 mod paths;
 mod plans;
@@ -22,6 +24,7 @@ mod recovery;
 mod replicas;
 mod runs;
 mod serve;
+mod shipper;
 mod slow;
 mod ssh;
 mod suites;

@@ -376,6 +376,25 @@ async fn a_server_that_is_replaced_loses_its_data_and_comes_back_by_a_whole_imag
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_wiped_server_is_removed_only_after_it_is_dead() {
+    let trial = trial(
+        &plan(vec![fault(1, Kind::Wipe, Target::Follower)]),
+        &[],
+        None,
+    )
+    .await;
+    assert_eq!(
+        trial.cluster.done(),
+        "[journal: 1 intend]\nKill n3 103\nwipe n3\n[journal: 1 heal]\nremove n3\nstart n3\nadd n3"
+    );
+    assert_eq!(
+        (trial.summary.healed, trial.summary.unexpected_exits.len()),
+        (1, 0)
+    );
+    assert!(trial.cluster.is_whole());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_change_of_the_members_that_changes_nothing_is_no_fault() {
     let faults = plan(vec![members(Change::RemoveAdd, Target::Follower)]);
     let kept = trial(&faults, &[Fault::NoRemovals], None).await;

@@ -1,5 +1,6 @@
 use super::*;
 use crate::described::Description;
+use testbed::ProcessState;
 use testbed::Signal;
 use testbed::loopback::Loopback;
 

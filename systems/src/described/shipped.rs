@@ -24,8 +24,9 @@ macro_rules! shipped {
 }
 
 /// In the order in which they are shown.
-const ALL: [Shipped; 11] = [
+const ALL: [Shipped; 12] = [
     shipped!("etcd"),
+    shipped!("rqlite"),
     shipped!("redis-sentinel"),
     shipped!("redis-cluster", "redis-cluster.py", "lines.py"),
     shipped!("postgresql", "postgresql.py", "lines.py"),
@@ -97,7 +98,9 @@ mod tests {
                 assert_eq!(super::super::programs::missing(&description, words), None);
             }
             assert!(
-                !description.about.is_empty() && description.package.is_some(),
+                // Debian has no package of rqlite.
+                !description.about.is_empty()
+                    && (description.package.is_some() || shipped.name == "rqlite"),
                 "{}",
                 shipped.name
             );

@@ -26,15 +26,25 @@ pub(crate) fn rejoin(
     let mut slowest = None;
     for node in &fault.targets {
         let until = next_on(lives, fault, node).unwrap_or(recorded.marks.end);
-        slowest = slowest.max(Some(rejoined_at(recorded, node, heal, until)? - heal));
+        // The indexes of a cluster that was lost mean nothing to the one that is restored.
+        let since = if fault.traits.takes_back { heal } else { 0 };
+        slowest = slowest.max(Some(
+            rejoined_at(recorded, node, since, heal..until)? - heal,
+        ));
     }
     Ok(slowest.ok_or("no node was hit")?)
 }
 
-fn rejoined_at(recorded: &Recorded, node: &str, heal: u64, until: u64) -> Result<u64, String> {
+/// Returns when, within `window`, a node had applied what was seen committed from `since` until its return.
+fn rejoined_at(
+    recorded: &Recorded,
+    node: &str,
+    since: u64,
+    window: std::ops::Range<u64>,
+) -> Result<u64, String> {
     let mut told = recorded
         .status_of(node)
-        .filter(|sample| (heal..until).contains(&sample.time))
+        .filter(|sample| window.contains(&sample.time))
         .peekable();
     let first = told.peek();
     let back = first
@@ -43,7 +53,7 @@ fn rejoined_at(recorded: &Recorded, node: &str, heal: u64, until: u64) -> Result
     let goal = recorded
         .samples
         .iter()
-        .filter(|sample| sample.up && sample.time <= back)
+        .filter(|sample| sample.up && (since..=back).contains(&sample.time))
         .filter_map(|sample| sample.commit)
         .max()
         .ok_or(UNTOLD)?;

@@ -5,6 +5,31 @@ use crate::analysis::measure::Results;
 use crate::records::backups::{BackupFigures, LossFigures};
 use crate::report::document::{Rows, Section, Text, link};
 
+/// Returns the RPO of a run in which restores explain all that was lost. The span of all lost writes would reach across them.
+pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
+    let losses = BackupFigures::from_checks(&results.checks)?.losses;
+    let longest = losses
+        .iter()
+        .filter_map(|loss| loss.lost_seconds)
+        .reduce(f64::max)?;
+    let (rpo, explained) = (
+        &results.rpo,
+        losses
+            .iter()
+            .map(|loss| loss.lost_writes)
+            .sum::<Option<u64>>()?,
+    );
+    (explained == rpo.lost && rpo.measured && rpo.unread_lists == 0).then(|| {
+        format!(
+            "{} of {} acknowledged writes lost in {}, each of which lost up to {}",
+            count(rpo.lost),
+            count(rpo.acknowledged),
+            several(losses.len(), "restore"),
+            duration(longest * 1e3)
+        )
+    })
+}
+
 pub(super) fn section(results: &Results) -> Option<Section> {
     let figures =
         BackupFigures::from_checks(&results.checks).filter(|figures| figures.taken > 0)?;

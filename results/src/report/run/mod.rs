@@ -167,7 +167,7 @@ fn figures(results: &Results) -> Vec<Figure> {
                 (true, _) => format!("≥ {} lost", count(rpo.lost)),
             }
             .into(),
-            said: rpo.sentence(),
+            said: backups::rpo_sentence(results).unwrap_or_else(|| rpo.sentence()),
             bad: rpo.lost > 0,
         },
         Figure {

@@ -204,11 +204,32 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_log_rules_are_refused_with_their_line() {
+    fn mistakes_in_these_sections_are_refused_with_their_line() {
         for (section, named) in [
             ("log: {}", "logs"),
             ("logs: {forbids: [a]}", "forbid"),
             ("logs: {allow: ['']}", "non-empty"),
+            ("snapshots: {installed: ['']}", "non-empty"),
+            ("snapshots: {retains: much}", "not a size"),
+            (
+                "snapshots: {take: {get: '/{target}'}}",
+                "`{target}` means nothing here",
+            ),
+            (
+                "members: {list: {get: /}, remove: {get: /}}",
+                "`value` is needed",
+            ),
+            ("wipe: {replace: true}", "needs the section `members`"),
+            ("wipe: {finish: {client: [a]}}", "needs a client program"),
+            ("backup: {full: {get: /}}", "`restore` or `load`"),
+            (
+                "backup: {full: {get: /}, restore: {get: /}}",
+                "must be a `command`",
+            ),
+            (
+                "backup: {full: {get: '/{base}'}, load: {get: /}}",
+                "`{base}` means nothing here",
+            ),
         ] {
             let error = Description::parse(&format!("{STORE}{section}"), "a.yaml").unwrap_err();
             let error = error.to_string();

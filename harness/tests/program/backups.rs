@@ -1,0 +1,124 @@
+//! Backups of described stores: their restores, their verification, and sweeps over their interval.
+
+use crate::blame::said;
+use crate::runs::turn;
+use crate::shipper::{run, workplace};
+use crate::tools::has;
+use crate::workplace::Workplace;
+use serde_json::Value;
+
+const LOSS: &str = "{kind: lose-everything, target: all, start_ms: 3600, duration_ms: 100}";
+
+/// Asserts that no loss reaches back beyond its backup, and that the parts of each recovery add up.
+fn assert_losses_are_explained(results: &Value) {
+    let losses = results["checks"]["backups"]["backups"]["losses"]
+        .as_array()
+        .unwrap();
+    assert!(!losses.is_empty());
+    let mut lost = 0;
+    for (loss, fault) in losses.iter().zip(results["faults"].as_array().unwrap()) {
+        assert!(
+            loss["lost_seconds"].as_f64().unwrap() <= loss["backup_age_s"].as_f64().unwrap(),
+            "{loss}"
+        );
+        lost += loss["lost_writes"].as_u64().unwrap();
+        let parts = ["wait_ms", "restore_ms", "start_ms", "catch_up_ms"]
+            .map(|part| fault["healed_proof"][part].as_f64().unwrap());
+        assert!(
+            (parts.iter().sum::<f64>() - fault["rto"]["first_write_ms"].as_f64().unwrap()).abs()
+                < 3.0,
+            "{fault}"
+        );
+    }
+    assert_eq!(results["rpo"]["lost"], lost);
+}
+
+#[test]
+fn a_restore_loses_what_came_after_the_backup_and_every_increment_restores() {
+    let Some(place) = workplace("") else { return };
+    let _turn = turn();
+    let results = run(&place, LOSS, "--set backup.seconds=1", 0);
+    assert_losses_are_explained(&results);
+    assert!(results["checks"]["backups"]["backups"]["incremental"].as_u64() > Some(0));
+    assert!(
+        !place
+            .dir
+            .path()
+            .join("runs/latest/nodes/n1/backups")
+            .exists()
+    );
+    said(&place, "analyze -q", 0);
+    assert_eq!(
+        place.results()["checks"]["backups"],
+        results["checks"]["backups"]
+    );
+}
+
+#[test]
+fn backups_that_report_success_and_are_torn_or_half_written_are_invalid() {
+    let Some(place) = workplace("") else { return };
+    let _turn = turn();
+    for (flaw, schedule, reason) in [
+        ("torn", "", "is not a consistent cut"),
+        ("half-the-lines", "", "acknowledged before it began"),
+        ("half-the-bytes", LOSS, "does not restore"),
+    ] {
+        let flags = format!("--set flaw={flaw} --set backup.seconds=1 --set backup.full-every=1");
+        let results = run(&place, schedule, &flags, 1);
+        let headline = results["reason"].as_str().unwrap();
+        assert!(
+            headline.starts_with("backups: backup ") && headline.contains(reason),
+            "{flaw}: {headline}"
+        );
+        assert!(
+            place
+                .dir
+                .path()
+                .join("runs/latest/nodes/n1/backups")
+                .exists()
+        );
+    }
+}
+
+#[test]
+fn a_sweep_over_the_backup_interval_recommends_the_longest_that_meets_the_rpo() {
+    let Some(place) = workplace("") else { return };
+    let _turn = turn();
+    let base = "{system: shipper.yaml, nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, \
+                settings: {backup.verify: last}}";
+    let rest = "scenarios: [lose-everything], recoveries: 1, controls: 1, control_time: 2s, warmup: 1s, seed: 1";
+    place.write(
+        "sweep.yaml",
+        &format!("{{base: {base}, vary: {{backup.seconds: [1, 7]}}, {rest}}}"),
+    );
+    let (code, report, progress) =
+        place.run(&["sweep", "sweep.yaml", "--rpo", "7s", "--html", "page.html"]);
+    assert_eq!(code, 0, "{report}{progress}");
+    assert!(
+        report.contains("meets RPO 7.00 s: backup.seconds=1."),
+        "{report}"
+    );
+    let page = std::fs::read_to_string(place.dir.path().join("page.html")).unwrap();
+    for plot in [
+        "RPO against the backup interval",
+        "RTO against the backup interval",
+        "Bytes of backups",
+    ] {
+        assert!(page.contains(plot), "{plot}");
+    }
+}
+
+#[test]
+#[ignore = "slow: every backup is restored"]
+fn slow_etcd_loses_what_its_last_snapshot_lacks() {
+    if !has(&["etcd", "etcdctl"]) {
+        return;
+    }
+    let (_turn, place) = (turn(), Workplace::new());
+    said(
+        &place,
+        "test --system etcd --nodes 3 --rate 100 --min-ops 20 --prefill 64KiB --nemesis lose-everything --time 12s -q",
+        0,
+    );
+    assert_losses_are_explained(&place.results());
+}
