@@ -15,4 +15,4 @@ defaults:
   nemesis: [kill, pause]
 
 vary:
-  system: [strata, etcd, postgresql, galera, zookeeper, nats, redis-sentinel, redis-cluster]
+  system: [strata, etcd, rqlite, postgresql, galera, zookeeper, nats, redis-sentinel, redis-cluster]

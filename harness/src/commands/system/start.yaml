@@ -56,3 +56,6 @@ operations:
 # For all operations.
 fail:
   - {status: 400}
+
+# The faults `members`, `wipe` and `join` need the section `members` or `wipe` (docs/membership.md), and `lose-everything` needs
+# `backup` (docs/backups.md).
