@@ -29,6 +29,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
+use filler::Filler;
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
@@ -83,8 +84,8 @@ struct Behind {
     follower: NodeId,
     aim: Aim,
     snapshots: Mutex<SnapshotCounter>,
-    /// Entropy of the filler that it has missed.
-    missed_bytes: u64,
+    /// The filler that it has missed, unless the log indexes have made that unnecessary.
+    filler: Option<Filler>,
 }
 
 /// What was seen of one return of the follower.
@@ -181,13 +182,13 @@ impl Nemesis for Lag {
             {
                 // What it has received is either the log, or a snapshot that is larger than the filler was.
                 let filler_bytes =
-                    (2 * behind.missed_bytes).max(seen.bytes_received.unwrap_or(0) * 3 / 2);
+                    (2 * behind.missed_bytes()).max(seen.bytes_received.unwrap_or(0) * 3 / 2);
                 match self
                     .leave_behind(ctx, &behind.aim, attempts, filler_bytes)
                     .await
                 {
                     Ok((again, _)) => behind = again,
-                    Err(error) => (behind.missed_bytes, retry_error) = (0, Some(error)),
+                    Err(error) => (behind.filler, retry_error) = (None, Some(error)),
                 }
                 attempts += 1;
                 continue;
@@ -197,7 +198,7 @@ impl Nemesis for Lag {
                 if seen.has_proof {
                     ctx.impairments
                         .lag_filler_bytes
-                        .store(behind.missed_bytes, Ordering::Relaxed);
+                        .store(behind.missed_bytes(), Ordering::Relaxed);
                 }
             }
             if let Some(error) = retry_error {
@@ -249,26 +250,26 @@ impl Lag {
         };
         let mut proof = gone.proof;
         proof.insert("cut_at".into(), json!(gone.at));
-        let (held, missed_bytes) = if is_indexed(ctx) {
+        let (held, filler) = if is_indexed(ctx) {
             let (held, first) = compaction::by_indexes(ctx, &follower, hold).await?;
             proof.insert("leader_first_index".into(), json!(first));
             proof.insert("follower_last_index".into(), json!(held.last_index));
-            (Some(held), 0)
+            (Some(held), None)
         } else {
             if !filler::is_supported(ctx.system.as_ref()) {
                 hold = MIN_HOLD * 2u32.pow(failed_attempts.min(3));
             }
-            let missed_bytes = compaction::by_writes(ctx, &follower, hold, filler_bytes).await?;
-            proof.insert("missed_bytes".into(), json!(missed_bytes));
+            let filler = compaction::by_writes(ctx, &follower, hold, filler_bytes).await?;
+            proof.insert("missed_bytes".into(), json!(filler.entropy()));
             let held = ctx.status(&follower, catch_up::request_timeout(ctx)).await;
-            (held.ok(), missed_bytes)
+            (held.ok(), Some(filler))
         };
         let baseline = held.or(before).unwrap_or_default();
         let behind = Behind {
             follower,
             aim: aim.clone(),
             snapshots: Mutex::new(SnapshotCounter::new(&baseline)),
-            missed_bytes,
+            filler,
         };
         Ok((behind, proof))
     }
@@ -288,9 +289,15 @@ impl Lag {
         let witness = Witness::new(ctx, follower).await?;
         let mut effect = self.readmit(ctx).await?;
         let (caught_up_at, repaired) = behind.await_catch_up(ctx, goal, &witness).await?;
-        let bytes_received = witness.bytes_received().filter(|_| behind.missed_bytes > 0);
+        let has_filler = match &behind.filler {
+            Some(filler) if goal != Goal::Ready => filler.is_held_by(ctx, follower).await,
+            _ => false,
+        };
+        let bytes_received = witness
+            .bytes_received()
+            .filter(|_| behind.missed_bytes() > 0);
         let has_skipped_log =
-            goal != Goal::Ready && bytes_received.is_some_and(|bytes| bytes < behind.missed_bytes);
+            has_filler && bytes_received.is_some_and(|bytes| bytes < behind.missed_bytes());
         let delay = match goal {
             _ if has_skipped_log => Duration::ZERO,
             // It may not even have begun to catch up.
@@ -326,7 +333,7 @@ impl Lag {
             ("repaired_after", repaired.map(Value::from)),
             (
                 "missed_bytes",
-                bytes_received.map(|_| json!(behind.missed_bytes)),
+                bytes_received.map(|_| json!(behind.missed_bytes())),
             ),
             ("received_bytes", bytes_received.map(Value::from)),
         ];
@@ -345,6 +352,10 @@ impl Lag {
 }
 
 impl Behind {
+    fn missed_bytes(&self) -> u64 {
+        self.filler.as_ref().map_or(0, Filler::entropy)
+    }
+
     /// Returns the time at which the follower was seen to have caught up, and its complaint if it had to be repaired.
     async fn await_catch_up(
         &self,

@@ -80,6 +80,11 @@ members:
     body: {ID: "{target.id}"}
     ok: {json.message: [null, "*can only promote a learner member"]}
 
+logs:
+  # A removed server that is asked for its status while it shuts down panics (etcd #21966). In any other server, this exit
+  # still fails the check `crashes`.
+  allow: ["failed to find local ID in cluster members"]
+
 backup:
   package: etcd-client
   full:

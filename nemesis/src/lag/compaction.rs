@@ -67,13 +67,13 @@ pub(super) async fn by_indexes(
 }
 
 /// Writes `entropy` bytes of filler, or as much as the time allows, has the other servers take snapshots, and waits for at least
-/// `hold`. Returns the entropy that was written.
+/// `hold`. Returns what was written.
 pub(super) async fn by_writes(
     ctx: &Context,
     follower: &NodeId,
     hold: Duration,
     entropy: u64,
-) -> Result<u64> {
+) -> Result<Filler> {
     let began = Instant::now();
     let retained = ctx
         .system
@@ -91,7 +91,7 @@ pub(super) async fn by_writes(
     }
     take_snapshots(ctx, follower).await;
     sleep_until(began + hold).await;
-    Ok(filler.entropy())
+    Ok(filler)
 }
 
 /// A server may refuse, because it is writing a snapshot or has nothing new. Whether the log was compacted shows later.

@@ -5,8 +5,10 @@
 
 use crate::catch_up::{FIRST_KEY, request_timeout};
 use crate::{Context, Stream};
-use checker::{Key, Op, Outcome, Value};
+use checker::{Key, Op, Outcome, Ret, Value};
 use futures::future::join_all;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
@@ -25,18 +27,20 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 pub(super) struct Filler {
     value_bytes: u64,
     acknowledged: AtomicU64,
+    /// For each writer with an acknowledged write: the last such value, and the one that it has sent since.
+    last_values: Mutex<BTreeMap<usize, [Value; 2]>>,
 }
 
 /// Returns whether a system takes such writes.
 pub(super) fn is_supported(system: &dyn System) -> bool {
-    system.supports(&write(0, "text".into()))
+    system.supports(&Op::Write {
+        key: key(0),
+        value: Value::Text("text".into()),
+    })
 }
 
-fn write(writer: usize, value: String) -> Op {
-    Op::Write {
-        key: Key::Int(FIRST_KEY + 1 + writer as i64),
-        value: Value::Text(value.into()),
-    }
+fn key(writer: usize) -> Key {
+    Key::Int(FIRST_KEY + 1 + writer as i64)
 }
 
 impl Filler {
@@ -44,12 +48,32 @@ impl Filler {
         Self {
             value_bytes: (retained_bytes / MAX_RETAINED_WRITES).clamp(VALUE_BYTES.0, VALUE_BYTES.1),
             acknowledged: AtomicU64::new(0),
+            last_values: Mutex::default(),
         }
     }
 
     /// Returns the entropy of the acknowledged values, in bytes.
     pub fn entropy(&self) -> u64 {
         self.acknowledged.load(Ordering::Relaxed) * self.value_bytes * 6 / 8
+    }
+
+    /// Returns whether a server's own copy has the last value of every key. With several logs, its catching up on one says nothing
+    /// about the others. A store without own reads is taken to have one log.
+    pub async fn is_held_by(&self, ctx: &Context, node: &NodeId) -> bool {
+        let Ok(mut client) = ctx.system.connect(node).await else {
+            return false;
+        };
+        let last_values = self.last_values.lock().clone();
+        for (writer, values) in last_values {
+            let read = Op::Read { key: key(writer) };
+            if ctx.system.supports_own(&read) {
+                let held = client.read_own(&read, request_timeout(ctx)).await;
+                if !matches!(held, Outcome::Ok(Ret::Value(held)) if values.contains(&held)) {
+                    return false;
+                }
+            }
+        }
+        true
     }
 
     /// Writes to the servers other than `absent` until the entropy is `goal`.
@@ -65,13 +89,24 @@ impl Filler {
         for node in nodes.iter().cycle().skip(writer) {
             if let Ok(mut client) = ctx.system.connect(node).await {
                 while self.entropy() < goal {
-                    let op = write(writer, random_text(&mut stream, self.value_bytes as usize));
+                    let value =
+                        Value::Text(random_text(&mut stream, self.value_bytes as usize).into());
+                    if let Some([_, sent]) = self.last_values.lock().get_mut(&writer) {
+                        *sent = value.clone();
+                    }
+                    let op = Op::Write {
+                        key: key(writer),
+                        value: value.clone(),
+                    };
                     if !matches!(
                         client.invoke(&op, request_timeout(ctx)).await,
                         Outcome::Ok(_)
                     ) {
                         break;
                     }
+                    self.last_values
+                        .lock()
+                        .insert(writer, [value.clone(), value]);
                     self.acknowledged.fetch_add(1, Ordering::Relaxed);
                 }
             }

@@ -34,19 +34,23 @@ impl OnNode {
     pub(super) async fn run_outside(&self, words: &[String], shown: &str) -> Result<()> {
         let declared = self.deployment.description.server.answers_within;
         let timeout = declared.map_or(PREPARE_TIMEOUT, |within| within.0.max(PREPARE_TIMEOUT));
-        Ok(self.run_logged(words, shown, "prepare", timeout).await?)
+        Ok(self
+            .run_logged(words, shown, "prepare.log", timeout)
+            .await?)
     }
 
-    /// Like [`Self::run_outside`], with the output appended to `NAME.log`. Commands that run at the same time need different names.
+    /// Like [`Self::run_outside`], with the output appended to the node's file `output`. Commands that run at the same time need
+    /// different files.
     pub(super) async fn run_logged(
         &self,
         words: &[String],
         shown: &str,
-        name: &str,
+        output: &str,
         timeout: Duration,
     ) -> std::result::Result<(), StepError> {
         let (node, id) = (&self.node, self.node.id());
-        let [log, code] = ["log", "code"].map(|suffix| node.dir().join(format!("{name}.{suffix}")));
+        let log = node.dir().join(output);
+        let code = log.with_extension("code");
         // Nodes do not report exit codes, so a shell writes it to a file. That stays empty if the shell is killed.
         node.write(&code, b"").await?;
         let logged_before = node.bytes(&log).await.unwrap_or(0);

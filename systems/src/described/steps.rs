@@ -105,9 +105,10 @@ impl Described {
             if !step.command.is_empty() {
                 let words = node.command(&step.command, path)?;
                 let shown = text::shown::short(&words.join(" "), MAX_SHOWN_CHARS).to_string();
-                let section = path.split('.').next().unwrap_or(path);
+                // Not a `.log`, in which a tool that fails under a fault would be taken for a crash of the server.
+                let output = format!("{}.txt", path.split('.').next().unwrap_or(path));
                 let placed = node.placed(words, None)?;
-                node.run_logged(&placed, &shown, section, timeout).await?;
+                node.run_logged(&placed, &shown, &output, timeout).await?;
                 continue;
             }
             let message = |why: String| format!("{id}: {why}");

@@ -129,5 +129,7 @@ async fn shell(
             .into_iter()
             .chain(paths.iter().map(|path| path.display().to_string())),
     );
-    Ok(node.run_logged(&words, script, log, timeout).await?)
+    Ok(node
+        .run_logged(&words, script, &format!("{log}.txt"), timeout)
+        .await?)
 }
