@@ -56,6 +56,56 @@ server:
       pg_basebackup --pgdata=clone --wal-method=stream --checkpoint=fast --dbname="$primary"
       mv -T clone postgresql
       sync .
+    recycle-wal.sh: |
+      set -e
+      sql() {{ psql --host={addr} --username=postgres --no-psqlrc --quiet --tuples-only --no-align --command="$1"; }}
+      [ "$(sql 'SELECT pg_is_in_recovery()')" = f ] || exit 0
+      # A replica's slot retains its WAL. Patroni drops the slot when the replica's lease expires.
+      while [ "$(sql 'SELECT count(*) FROM pg_replication_slots WHERE NOT temporary')" -ge {others} ]; do sleep 1; done
+      # Patroni's wal_keep_size retains eight more segments. A segment is only switched if it has a record.
+      for segment in $(seq 10); do sql "SELECT pg_create_restore_point('lag'), pg_switch_wal()"; done
+      sql CHECKPOINT
+    # Each backup records the segment in which the next increment begins, and the target of its recovery.
+    backup.sh: |
+      set -e
+      cd "$1"
+      base=$2
+      export PGHOST={addr} PGUSER=postgres
+      sql() {{ psql --no-psqlrc --tuples-only --no-align --command="$1"; }}
+      # This commit fails on a standby, and a deposed primary gets no confirmation from its synchronous standby.
+      lsn=$(sql "SELECT pg_logical_emit_message(true, 'backup', '')")
+      if [ -z "$base" ]; then
+        pg_basebackup --pgdata=. --format=tar --wal-method=stream --checkpoint=fast
+        tar -tf pg_wal.tar | grep -x '[0-9A-F]*' | sort | tail -n 1 > segment
+        echo recovery_target=immediate > target
+        exit
+      fi
+      sql "SELECT pg_walfile_name('$lsn')" > segment
+      if ! cmp --silent --bytes=8 segment "$base/segment"; then
+        echo "The timeline has changed, so a new base backup is needed."
+        exit 1
+      fi
+      # pg_receivewal resumes at the start of a partial segment.
+      mkdir wal
+      touch "wal/$(cat "$base/segment").partial"
+      pg_receivewal --directory=wal --endpos="$lsn" --no-loop
+      for file in wal/*; do
+        gzip --fast < "$file" > "${{file%.partial}}.gz"
+        rm "$file"
+      done
+      echo "recovery_target_lsn=$lsn" > target
+    # Recovery shuts down at its target. All nodes are then equal standbys, and Patroni promotes one of them.
+    restore.sh: |
+      set -e
+      mkdir -m 700 "{data}/postgresql"
+      cd "{data}/postgresql"
+      tar -xf "$1/base.tar"
+      tar -xf "$1/pg_wal.tar" -C pg_wal
+      touch recovery.signal
+      # The configuration in the backup has the address and paths of another node.
+      postgres -D . --config-file=/dev/null --listen-addresses={addr} --unix-socket-directories= --hot-standby=off \
+        --restore-command="gunzip < '$1/wal/%f.gz' > %p" --"$(cat "$1/target")" --recovery-target-action=shutdown
+      mv recovery.signal standby.signal
   lists:
     stores: {each: "{peer:2379}"}
     members: {each: "{peer}=http://{peer:2380}"}
@@ -70,7 +120,7 @@ server:
       - --listen-peer-urls=http://{addr:2380}
       - --initial-advertise-peer-urls=http://{addr:2380}
       - --initial-cluster={members}
-      - --initial-cluster-state=new
+      - --initial-cluster-state={state}
       - --initial-cluster-token={run}
       - --logger=zap
       - --log-level=warn
@@ -94,6 +144,46 @@ server:
     body: {leader: "{node}"}
     # For some seconds after a switchover there is none.
     fail: {status: 412}
+
+snapshots:
+  take: {command: [sh, "{dir}/recycle-wal.sh"]}
+  installed: ["replica has been created using clone"]
+  # Patroni does not clone a replica again by itself. This request is what `patronictl reinit` sends.
+  stranded:
+    logs: ["has already been removed"]
+    repair: {port: 8008, post: /reinitialize, body: {force: true}}
+
+# Patroni clones an empty replica by itself, but the node's etcd has forgotten its votes and must become a new member.
+members:
+  list: {port: 2379, post: /v3/cluster/member/list, body: {}, value: json.members.*.peerURLs.0}
+  remove:
+    - port: 8008
+      post: /switchover
+      body: {leader: "{target}"}
+      ok: {text: ["Successfully switched over*", "leader name does not match"]}
+    - command:
+        - sh
+        - -c
+        - 'members=$(etcdctl "$0" member list) && for id in $(echo "$members" | grep -F "$1" | cut -d, -f1); do etcdctl "$0" member remove "$id"; done'
+        - --endpoints=http://{addr:2379}
+        - http://{target:2380}
+  add:
+    port: 2379
+    post: /v3/cluster/member/add
+    body: {peerURLs: ["http://{target:2380}"]}
+    # The response to an earlier attempt may have been lost.
+    ok: {json.message: [null, "*Peer URLs already exists"]}
+
+# An increment is the WAL since the previous backup. It is archived by pg_receivewal, so other runs need no `archive_mode`.
+backup:
+  needs: [psql, pg_basebackup, pg_receivewal, tar, gzip]
+  full:
+    - {port: 8008, get: /primary}
+    - command: [sh, "{dir}/backup.sh", "{backup}"]
+  incremental:
+    - {port: 8008, get: /primary}
+    - command: [sh, "{dir}/backup.sh", "{backup}", "{base}"]
+  restore: {command: [sh, "{dir}/restore.sh", "{backup}"]}
 
 # Checkpoints come by `checkpoint.seconds`. Standbys refuse a vacuum, so it runs on the primary.
 upkeep:
