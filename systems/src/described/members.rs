@@ -35,6 +35,8 @@ pub(crate) struct Wipe {
     pub finish: Steps,
     /// Whether the server is removed from the cluster and added again, as it is without this section.
     pub replace: bool,
+    /// `false` if a server that the cluster has never known cannot enter it in this way.
+    pub joins: Option<bool>,
 }
 
 impl Section {

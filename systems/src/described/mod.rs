@@ -479,7 +479,8 @@ impl Servers for Described {
     }
 
     fn can_join_late(&self) -> bool {
-        self.extensions.members.is_some() || self.rejoins_empty()
+        let wipe = self.extensions.wipe.as_ref();
+        self.extensions.members.is_some() || wipe.is_some_and(|wipe| wipe.joins != Some(false))
     }
 
     fn leave_out(&self, id: &NodeId) -> Result<()> {

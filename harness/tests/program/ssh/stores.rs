@@ -81,6 +81,22 @@ fn exploration_verdict() {
     assert_exit_code(&["explore", "--for", "8s"], "checkpointer", spec, 0);
 }
 
+#[test]
+fn a_backup_of_one_machine_restores_all_of_them() {
+    if has(&["python3", "tar"]) {
+        in_lab(3, "ssh::stores::backup_verdict");
+    }
+}
+
+#[test]
+#[ignore = "played in a lab"]
+fn backup_verdict() {
+    let spec = "{nodes: 3, time: 5s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, quiet: 0s, \
+                settings: {backup.seconds: 1, backup.verify: last}, \
+                schedule: [{kind: lose-everything, target: all, start_ms: 3000, duration_ms: 100}]}";
+    assert_verdict("shipper", spec, 0);
+}
+
 fn assert_verdict(toy: &str, spec: &str, exit_code: i32) {
     assert_exit_code(&["test"], toy, spec, exit_code);
 }
