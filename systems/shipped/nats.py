@@ -3,12 +3,16 @@ Events have a subject each, and are watched through a pull consumer.
 
 Argument: `leader` if reads are answered by the stream's leader, `any` if by any of its servers.
 A second one is the setting `lists`.
+
+The functions in `PROCEDURES` are the steps of the description's sections `members` and `backup`.
 """
 import base64
 import json
 import os
 import socket
 import sys
+import time
+from contextlib import closing
 
 from lines import Refused, serve
 
@@ -17,10 +21,16 @@ lists_are_messages = sys.argv[2:] == ["messages"]
 # Another write was first, or (2.11 and newer) is under way.
 WRONG_LAST_SEQUENCE = (10071, 10164)
 BATCH = 1000
+NO_SUITABLE_PEERS, UNAVAILABLE, NOT_IN_STREAM, NOT_IN_CLUSTER, NO_REPLACEMENT = 10005, 10008, 10040, 10044, 10075
+MAX_REPLICAS = 5
+# Without a leader, most requests get no response at all.
+SILENCE_SECONDS = 3
+POLL_SECONDS = 0.1
+CHUNK_BYTES = 128 << 10
 
 
 class Connection:
-    def __init__(self, host, port, seconds):
+    def __init__(self, host, port, seconds, login=()):
         self.socket = socket.create_connection((host, port), timeout=seconds)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
@@ -30,7 +40,7 @@ class Connection:
         self.consumer, self.continues, self.delivered = None, None, 0
         # A subject of its own: servers deliver an answer to everybody who has subscribed to it.
         self.inbox = f"_INBOX.{os.urandom(12).hex()}"
-        options = {"verbose": False, "headers": True, "no_responders": True}
+        options = {"verbose": False, "headers": True, "no_responders": True, **dict(login)}
         self.socket.sendall(f"CONNECT {json.dumps(options)}\r\nSUB {self.inbox}.* 1\r\nPING\r\n".encode())
         while self.input.readline().strip() != b"PONG":
             pass
@@ -40,6 +50,13 @@ class Connection:
 
     def make_stream(self, replicas):
         """Does nothing if it is there."""
+        # Creating it again would propose its present servers anew, which can undo a concurrent change of the members.
+        headers, body = self.ask("$JS.API.STREAM.NAMES")
+        if not body or "error" in json.loads(body):
+            raise Refused(f"no stream: {body.decode() or headers.strip()}")
+        if json.loads(body).get("streams"):
+            self.has_stream = True
+            return
         stream = {
             "name": "KV_b",
             "subjects": ["$KV.b.>"],
@@ -152,7 +169,7 @@ class Connection:
             consumer = json.loads(self.ask(f"$JS.API.CONSUMER.CREATE.{stream}", request)[1])
             if "error" in consumer:
                 raise RuntimeError(consumer["error"]["description"])
-            if consumer["cluster"]["leader"] == node:
+            if node_of(consumer["cluster"]["leader"]) == node:
                 self.copy = list(self.pull(f"{stream}.{consumer['name']}", consumer["num_pending"]))
         return self.copy
 
@@ -190,10 +207,111 @@ class Connection:
         raise RuntimeError(answer["error"]["description"])
 
 
+def error_code(response: dict) -> "int | None":
+    return response.get("error", {}).get("err_code")
+
+
+def node_of(server_name: str) -> str:
+    """A server that has replaced another has a suffix in its name."""
+    return server_name.partition("-")[0]
+
+
+def call(connection: Connection, api: str, request: "dict | None" = None, tolerated: tuple[int, ...] = ()) -> dict:
+    """Returns the response of JetStream's API, or raises its error."""
+    headers, body = connection.ask(f"$JS.API.{api}", json.dumps(request).encode() if request else b"")
+    if not body or error_code(json.loads(body)) not in (None, *tolerated):
+        raise RuntimeError(f"{api}: {body.decode() or headers.strip()}")
+    return json.loads(body)
+
+
+def remove_server(connection: Connection, name: str) -> None:
+    """Removes a server from JetStream, as `nats server cluster peer-remove` does."""
+    import hashlib  # Slow to load, and no client needs it.
+
+    # A leader that has started after the server has gone knows it only by this hash of its name.
+    digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+    peer_id = "".join(digits[byte % len(digits)] for byte in hashlib.sha256(name.encode()).digest()[:8])
+    request = {"peer": name, "peer_id": peer_id}
+    with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS, {"user": "admin", "pass": "admin"})) as admin:
+        # Success means only that the removal was proposed.
+        while error_code(call(admin, "SERVER.REMOVE", request, (NOT_IN_CLUSTER,))) is None:
+            time.sleep(POLL_SECONDS)
+    # The streams keep a server that was the metadata leader when it was removed.
+    call(connection, "STREAM.PEER.REMOVE.KV_b", {"peer": name}, (NOT_IN_STREAM, NO_REPLACEMENT))
+
+
+def scale_stream(connection: Connection, servers: str) -> None:
+    """Gives the stream a replica on each server. NATS itself only replaces a replica that was removed."""
+    config, replicas = call(connection, "STREAM.INFO.KV_b")["config"], min(int(servers), MAX_REPLICAS)
+    if config["num_replicas"] < replicas:
+        call(connection, "STREAM.UPDATE.KV_b", {**config, "num_replicas": replicas})
+
+
+def back_up(connection: Connection, directory: str) -> None:
+    """Writes the two files of `nats stream backup`."""
+    # A deposed leader serves snapshots too, but cannot have a message that was committed just now.
+    headers, body = connection.ask("$KV.b.backup", b"0")
+    if not body or "error" in json.loads(body):
+        raise RuntimeError(f"the stream takes no writes: {body.decode() or headers.strip()}")
+    marker = json.loads(body)["seq"]
+    # Chunks can overtake the response, so they get a connection of their own.
+    with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS)) as chunks:
+        # The server waits two seconds for a subscription without wildcards.
+        chunks.socket.sendall(f"SUB {chunks.inbox} 2\r\n".encode())
+        request = {"deliver_subject": chunks.inbox, "no_consumers": True, "chunk_size": CHUNK_BYTES}
+        snapshot = call(connection, "STREAM.SNAPSHOT.KV_b", request)
+        if snapshot["state"]["last_seq"] < marker:
+            raise RuntimeError(f"the snapshot is stale: it ends at message {snapshot['state']['last_seq']}, before {marker}")
+        with open(f"{directory}/stream.tar.s2", "wb") as archive:
+            while True:
+                _, reply, headers, chunk = chunks.receive()
+                if not chunk:
+                    break
+                archive.write(chunk)
+                if reply.startswith("$JS."):
+                    chunks.socket.sendall(f"PUB {reply} 0\r\n\r\n".encode())
+    if headers and " 204" not in headers:
+        raise RuntimeError(f"the snapshot is incomplete: {headers.strip()}")
+    with open(f"{directory}/backup.json", "w") as file:
+        json.dump({"config": snapshot["config"], "state": snapshot["state"]}, file)
+
+
+def restore(connection: Connection, directory: str) -> None:
+    """Creates the stream from a backup, as `nats stream restore` does, and waits for its replicas."""
+    with open(f"{directory}/backup.json") as file:
+        request = json.load(file)
+    # Unpacking takes as long as the stream is large; the step's timeout still applies.
+    connection.socket.settimeout(None)
+    # A new leader takes a moment to learn of the other servers.
+    while "error" in (response := call(connection, "STREAM.RESTORE.KV_b", request, (NO_SUITABLE_PEERS, UNAVAILABLE))):
+        time.sleep(POLL_SECONDS)
+    with open(f"{directory}/stream.tar.s2", "rb") as archive:
+        while chunk := archive.read(CHUNK_BYTES):
+            headers, body = connection.ask(response["deliver_subject"], chunk)
+            if headers or body:
+                raise RuntimeError(f"a chunk was refused: {body.decode() or headers.strip()}")
+    headers, body = connection.ask(response["deliver_subject"])
+    if not body or "error" in json.loads(body):
+        raise RuntimeError(f"the restore has failed: {body.decode() or headers.strip()}")
+    # So far, only the leader has the messages.
+    while not all(replica["current"] for replica in call(connection, "STREAM.INFO.KV_b")["cluster"].get("replicas", [])):
+        time.sleep(POLL_SECONDS)
+
+
+PROCEDURES = {"remove-server": remove_server, "scale-stream": scale_stream, "back-up": back_up, "restore": restore}
+
+
 def perform(connection, request):
+    if request["f"] == "form":
+        # Clients would ask for a replica on every node, which fails while the last server has not joined.
+        servers = int(request["value"][0])
+        return connection.make_stream(min(servers, MAX_REPLICAS)) if servers < len(request["addresses"]) else None
+    if request["f"] in PROCEDURES:
+        with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS)) as own:
+            return PROCEDURES[request["f"]](own, *request["value"])
     f, key, value = request["f"], request["key"], request["value"]
     if not connection.has_stream:
-        connection.make_stream(min(len(request["addresses"]), 5))
+        connection.make_stream(min(len(request["addresses"]), MAX_REPLICAS))
     if lists_are_messages and f == "append":
         f, key = "write", f"{key}.{value}"
     if lists_are_messages and f == "list":

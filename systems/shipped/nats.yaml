@@ -13,25 +13,49 @@ server:
   version: [nats-server, --version]
   files:
     nats.conf: |
-      server_name: {node}
+      include "name.conf"
       listen: "{addr:4222}"
       http: "{addr:8222}"
       jetstream {{ store_dir: "{data}", max_mem: 64M, max_file: 1G, include "sync-{set.sync}.conf" }}
       cluster {{ name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}] }}
+      # Only the system account may remove a server. Other clients still need no login.
+      accounts {{ $SYS {{ users: [{{ user: admin, password: admin }}] }} }}
+    name.conf: "server_name: {node}"
     sync-late.conf: "# The server's own interval."
     sync-always.conf: "sync_interval: always"
   lists:
     routes: {of: others, each: "nats://{peer:6222}"}
   addresses: own
   start: [nats-server, -c, "{dir}/nats.conf"]
+  form: {client: [form, "{count}"]}
   ready: {port: 8222, get: /jsz, ok: {status: 200, json.meta_cluster.leader: "*"}}
   status:
     - port: 8222
       get: /jsz?accounts=true&streams=true
       # A full disk disables JetStream until the server is restarted, which happens only if its status fails.
       ok: {status: 200, json.disabled: null}
-      leads: {json.account_details.0.stream_detail.0.cluster.leader: "{node}"}
+      leads: {json.account_details.0.stream_detail.0.cluster.leader: ["{node}", "{node}-*"]}
       tells: {leader: json.account_details.0.stream_detail.0.cluster.leader}
+    - {port: 8222, get: /varz, tells: {id: json.server_name}}
+
+# A stream's Raft log is compacted at this size. Only the leader logs a transfer, so the proof is left to the switch.
+snapshots:
+  retains: 8MiB
+
+members:
+  list: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.cluster}
+  remove: {client: [remove-server, "{target.id}"]}
+  promote: {client: [scale-stream, "{count}"]}
+
+wipe:
+  replace: true
+  # The name of a removed server is refused for five minutes.
+  prepare: {command: [sh, -c, 'echo "server_name: $0-$(date +%s%N)" > "$1"', "{node}", "{dir}/name.conf"]}
+
+# The client program reads and writes the files, so the nodes must be on this machine.
+backup:
+  full: {client: [back-up, "{backup}"]}
+  load: {client: [restore, "{backup}"]}
 
 upkeep:
   # Writes dirty data back now, which the kernel does by itself only after half a minute.
