@@ -7,6 +7,8 @@ from lines import Refused, serve
 
 fresh = sys.argv[1] == "sync"
 CREATE, GET, SET, SYNC = 1, 4, 5, 9
+RECONFIG, AUTH = 16, 100
+AUTH_XID = -4
 NO_NODE, BAD_VERSION, EXISTS = -101, -103, -110
 
 
@@ -84,8 +86,31 @@ class Connection:
                 return False
             raise
 
+    def members(self) -> list[str]:
+        """Returns the lines of the configuration that describe voters."""
+        self.ask(SYNC, text("/zookeeper/config"))
+        config, _ = self.get("/zookeeper/config")
+        return [line for line in config.splitlines() if ":participant" in line]
+
+    def reconfigure(self, joining: str = "", leaving: str = "") -> None:
+        """Adds or removes a server as the superuser. Repeating a change is harmless."""
+        self.send(struct.pack("!iii", AUTH_XID, AUTH, 0) + text("digest") + text("super:shakedown"))
+        self.receive()
+        null, any_version = struct.pack("!i", -1), struct.pack("!q", -1)
+        self.ask(RECONFIG, b"".join(text(part) if part else null for part in (joining, leaving, "")) + any_version)
+
 
 def perform(connection, request):
+    if request["f"] == "members":
+        return connection.members()
+    if request["f"] == "remove-member":
+        return connection.reconfigure(leaving=request["value"][0])
+    if request["f"] == "add-member":
+        node, specification = request["value"]
+        # A server accepts sessions only once it has caught up with the leader.
+        host, port = request["addresses"][node].rsplit(":", 1)
+        Connection(host, int(port), request["deadline_ms"] / 1000).close()
+        return connection.reconfigure(joining=specification)
     f, path, value = request["f"], f"/{request['key']}", request["value"]
     if f in ("read", "list"):
         held, _ = connection.get(path)

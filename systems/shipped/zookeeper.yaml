@@ -21,8 +21,77 @@ server:
       admin.enableServer=false
       4lw.commands.whitelist=*
       maxClientCnxns=0
+      reconfigEnabled=true
       {servers}
     data/myid: "{number}"
+    backup.py: |
+      """Copies the newest complete snapshot and the committed transactions since. Arguments: address, source, destination."""
+      import shutil
+      import socket
+      import struct
+      import sys
+      import time
+      import zlib
+      from pathlib import Path
+
+      CLOSE_SESSION = -11
+      SNAPSHOT_END = b"\0\0\0\1/"
+      LOG_HEADER_BYTES = 16
+
+
+      def request(server: socket.socket, data: bytes) -> bytes:
+          server.sendall(struct.pack("!i", len(data)) + data)
+          with server.makefile("rb") as response:
+              length = response.read(4) or sys.exit("the server has no quorum")
+              return response.read(int.from_bytes(length, "big"))
+
+
+      def first_zxid(path: Path) -> int:
+          return int(path.suffix[1:], 16)
+
+
+      def is_complete(snapshot: Path) -> bool:
+          with snapshot.open("rb") as file:
+              file.seek(max(0, snapshot.stat().st_size - len(SNAPSHOT_END)))
+              return file.read() == SNAPSHOT_END
+
+
+      def copy_log(log: Path, destination: Path, last_zxid: int) -> bool:
+          """Copies the intact records up to `last_zxid`, and returns whether that was among them."""
+          with log.open("rb") as file, (destination / log.name).open("wb") as copy:
+              copy.write(file.read(LOG_HEADER_BYTES))
+              while len(head := file.read(12)) == 12:
+                  checksum, length = struct.unpack("!qI", head)
+                  record = file.read(length + 1)
+                  if length == 0 or zlib.adler32(record[:-1]) != checksum:
+                      break
+                  copy.write(head + record)
+                  if struct.unpack_from("!12xq", record)[0] == last_zxid:
+                      return True
+          return False
+
+
+      def back_up(address: str, source: Path, destination: Path) -> None:
+          # A quorum commits both the start and the end of a session. The connection breaks if the server resynchronizes in between.
+          with socket.create_connection((address, 2181), timeout=5) as server:
+              request(server, struct.pack("!iqiqi16x", 0, 0, 30000, 0, 16))
+              snapshot = max(filter(is_complete, source.glob("snapshot.*")), key=first_zxid)
+              last_zxid, error = struct.unpack("!4xqi", request(server, struct.pack("!ii", 1, CLOSE_SESSION)))
+          if error:
+              sys.exit("closing the session failed with error %d" % error)
+          shutil.copy(snapshot, destination)
+          # A server may apply a transaction before it has written it to its own log.
+          deadline = time.monotonic() + 5
+          while time.monotonic() < deadline:
+              logs = sorted((log for log in source.glob("log.*") if first_zxid(log) <= last_zxid), key=first_zxid)
+              older = sum(first_zxid(log) <= first_zxid(snapshot) for log in logs)
+              if any(copy_log(log, destination, last_zxid) for log in logs[max(0, older - 1) :]):
+                  return
+              time.sleep(0.1)
+          sys.exit("the log lacks transaction 0x%x" % last_zxid)
+
+
+      back_up(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]))
   lists:
     servers: {each: "server.{peer.number}={peer:2888}:3888", join: "\n"}
   addresses: shared
@@ -32,8 +101,12 @@ server:
     - -XX:+UseSerialGC
     - -Dzookeeper.snapCount={set.snap.count}
     - -Dzookeeper.commitLogCount={set.commit.log}
+    # Only the superuser may change the members. This is the digest of super:shakedown.
+    - -Dzookeeper.DigestAuthenticationProvider.superDigest=super:4/EpCOdKu1inxoGl9KAGwIyywd8=
     # Without a binding for SLF4J, the server logs nothing, not even why it cannot start.
     - -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
+    # For `snapshots.installed`.
+    - -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.Learner=info
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -cp
@@ -45,6 +118,24 @@ server:
     - tcp: srvr
       ok: {field.Mode: [leader, follower]}
       leads: {field.Mode: leader}
+
+snapshots:
+  installed: ["Getting a snapshot from leader"]
+  # The leader keeps a number of entries, and each write of `lag` has at least 1 KiB.
+  retains: "{set.commit.log}KiB"
+
+# A new server first follows the leader without a vote. A removed one cannot restart, since its configuration no longer lists it.
+members:
+  list: {client: [members], value: json}
+  remove: {client: [remove-member, "{target.number}"]}
+  promote: {client: [add-member, "{target}", "server.{target.number}={target:2888}:3888;{target:2181}"]}
+
+# The manual's remedy for damaged files: while all other servers are up, delete the data and restart.
+wipe: {}
+
+backup:
+  full: {command: [python3, -S, "{dir}/backup.py", "{addr}", "{data}/version-2", "{backup}"]}
+  restore: {command: [cp, -R, "{backup}", "{data}/version-2"]}
 
 client:
   program: [python3, -S, zookeeper.py, "{set.reads}"]
