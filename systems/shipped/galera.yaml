@@ -84,9 +84,9 @@ server:
       first: "mariadb-install-db --no-defaults --datadir={data} --extra-file={dir}/tables.sql && cp {dir}/grastate.dat {data}"
       others: "true"
   prepare:
-    - [mkdir, "{dir}/state"]
+    - [mkdir, -p, "{dir}/state"]
     - [chmod, +x, "{dir}/notify.sh"]
-    - [sh, -c, "{create}"]
+    - [sh, -c, "if [ {state} = new ]; then {create}; fi"]
   # It first asks the server how far its data go, without which one that was killed would count as empty.
   start: [mariadbd-safe, "--defaults-file={dir}/my.cnf", "--log-error={dir}/mariadb.log"]
   helpers:
@@ -100,6 +100,29 @@ server:
     ok: {status: 200, field.left: null}
     leads: {field.first: "{node}"}
     tells: {leader: field.first}
+
+snapshots:
+  # A running server cannot receive a state snapshot transfer (SST) by rsync, and aborts if it needs one.
+  absence: kill
+  # The size of the gcache, from which a server gets an incremental transfer (IST) instead.
+  retains: 32MiB
+  log-file: mariadb.log
+  installed: ["SST completed on joiner"]
+
+# An empty server joins by itself and receives an SST. It must not claim to be a member of the initial view.
+wipe:
+  prepare: {command: [rm, -f, "{data}/gvwstate.dat"]}
+
+backup:
+  package: mariadb-client
+  needs: [mariadb]
+  full:
+    # This read waits for all earlier commits, whatever `sync-wait` is, and fails outside the primary component.
+    - command: [mariadb, --no-defaults, "--host={addr}", "--execute=SET wsrep_sync_wait = 1; SELECT 1 FROM test.kv LIMIT 0"]
+    # Galera does not support LOCK TABLES.
+    - command: [mariadb-dump, --no-defaults, "--host={addr}", --single-transaction, --skip-add-locks, "--result-file={backup}/test.sql", test]
+  load:
+    command: [sh, -c, 'mariadb --no-defaults --host={addr} test < "$0"', "{backup}/test.sql"]
 
 client:
   program: [python3, -S, galera.py]
