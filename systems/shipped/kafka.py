@@ -16,6 +16,8 @@ ACKS = ALL if sys.argv[1] == "all" else int(sys.argv[1])
 TOPIC, PARTITIONS = b"shakedown", 8
 # Requests, with the version in which they are made.
 PRODUCE, FETCH, METADATA, CREATE_TOPICS, ELECT_LEADERS, REASSIGN = (0, 3), (1, 4), (3, 7), (19, 2), (43, 1), (45, 0)
+DELETE_RECORDS = (21, 1)
+HIGH_WATERMARK = -1
 NOT_ENOUGH_REPLICAS, TOPIC_EXISTS, ELECTION_NOT_NEEDED = 19, 36, 84
 ERRORS = {1: "offset-out-of-range", 3: "unknown-partition", 6: "not-leader", 7: "timeout", 19: "not-enough-replicas",
           20: "not-enough-replicas-after-append", 39: "invalid-replica-assignment", 80: "preferred-leader-not-available"}
@@ -104,8 +106,8 @@ class Cluster:
         answer.take("i")
         return answer
 
-    def partitions(self):
-        answer = self.ask(self.own, METADATA, array([sized("h", TOPIC)]) + b"\0")
+    def partitions(self, link=None):
+        answer = self.ask(link or self.own, METADATA, array([sized("h", TOPIC)]) + b"\0")
         answer.take("i")
         answer.each(lambda: (answer.take("i"), answer.sized("h"), answer.take("i"), answer.sized("h")))  # brokers
         answer.sized("h")
@@ -180,6 +182,19 @@ class Cluster:
         self.elect()
         return "done"
 
+    def delete_records(self, request: dict) -> None:
+        """Deletes the committed records of partition 0."""
+        body = of_topic(pack("iq", 0, HIGH_WATERMARK)) + pack("i", 10_000)
+        answer = self.ask(self.leader(0, request), DELETE_RECORDS, body)
+        answer.take("i"), skip_topic(answer)
+        check(answer.take("16xh"))
+
+    def in_sync_at_leader(self, request: dict) -> int:
+        """Returns the smallest number of in-sync replicas that the leader of partition 0 reports."""
+        self.partitions()
+        partitions = self.partitions(self.leader(0, request))
+        return min(len(partition.in_sync) for partition in partitions.values())
+
 
 def perform(cluster, request):
     f, key, value = request["f"], request.get("key"), request["value"]
@@ -190,6 +205,10 @@ def perform(cluster, request):
         leader, epoch, *_ = partitions[0]
         in_sync = min(len(partition.in_sync) for partition in partitions.values())
         return {"leader": f"n{leader}" if leader > 0 else None, "epoch": epoch, "in_sync": in_sync}
+    if f == "in-sync-at-leader":
+        return cluster.in_sync_at_leader(request)
+    if f == "delete-records":
+        return cluster.delete_records(request)
     if f == "elect":
         return cluster.elect()
     if f == "hand-over":

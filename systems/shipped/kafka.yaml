@@ -49,11 +49,25 @@ server:
     - [java, "@java.args", kafka.tools.StorageTool, format, --cluster-id, c2hha2Vkb3duLWthZmthIQ, --config, server.properties]
   start: [java, "@java.args", kafka.Kafka, server.properties]
   form: {client: [form]}
-  ready: {client: [status], ok: {json.in_sync: "{count}"}}
+  ready:
+    - {client: [status], ok: {json.in_sync: "{count}"}}
+    # A broker that was partitioned does not know yet that it is out of sync.
+    - {client: [in-sync-at-leader], ok: {json: "{count}"}}
   status: {client: [status], leads: {json.leader: "{node}"}, tells: {leader: json.leader, term: json.epoch}}
   transfer: {client: [hand-over, "{target}"], ok: {json: done}, fail: {json: not in sync}}
   answers-within: 4m
   late-after: 1s
+
+# Partitions have no snapshots. A follower whose log ends before the leader's begins discards it, and copies all that the leader has.
+snapshots:
+  # As retention would, this moves the start of partition 0, which nothing reads.
+  take: {client: [delete-records]}
+  installed: ["Truncate fully and reset fetch offset for partition shakedown-0"]
+
+# As after the replacement of a disk: `prepare` formats it with the same cluster id.
+wipe:
+  # The list of controllers is static.
+  joins: false
 
 upkeep:
   preferred-leaders: {every: 60s, requests: {client: [elect]}}
