@@ -275,11 +275,15 @@ impl Lag {
     }
 
     async fn readmit(&mut self, ctx: &Context) -> Result<Effect> {
-        if kills(ctx) {
-            self.kill.heal(ctx).await
-        } else {
-            self.partition.heal(ctx).await
+        if !kills(ctx) {
+            return self.partition.heal(ctx).await;
         }
+        // It may not respond before it has its snapshot, so the wait for that is part of the catch-up.
+        for killed in self.kill.killed.iter() {
+            crate::kill::restart(ctx, killed).await?;
+        }
+        self.kill.killed.clear();
+        Ok(Effect::nothing(ctx))
     }
 
     /// Lets the follower return, waits until it has caught up, and looks for a proof of a snapshot.
