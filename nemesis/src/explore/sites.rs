@@ -349,7 +349,7 @@ impl Sites {
             .count()
     }
 
-    fn is_known_in(&self, phase: Phase, point: &Point) -> bool {
+    pub fn is_known_in(&self, phase: Phase, point: &Point) -> bool {
         Role::ALL.into_iter().any(|role| {
             let point = point.clone();
             self.known.contains_key(&Site { phase, role, point })

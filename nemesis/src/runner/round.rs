@@ -9,6 +9,7 @@ mod absence;
 mod chain;
 mod membership;
 mod rejoin;
+mod unsynced;
 mod window;
 
 use super::injection::Injection;
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;
 use tokio::time::Instant;
+use unsynced::CaughtUp;
 use window::Window;
 
 /// How long the steady phase is observed before the first injection of a search, and left alone by [`Scenario::Idle`].
@@ -30,6 +32,8 @@ const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
 /// Added to the pauses of a replay, for a slower machine.
 const PAUSE_MARGIN_MS: u64 = 300;
+/// Long enough for the observer of a replay to notice a stuck server, and to postpone the next fault.
+const MAX_PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(8);
 /// One in so many of the other faults lasts this many times as long.
 const LONG_FAULT_ODDS: u64 = 6;
 const LONG_FAULT_FACTOR: u64 = 5;
@@ -44,6 +48,9 @@ pub(super) struct Round<'r, 'a> {
     episode: Mutex<Episode>,
     /// The nodes that have got an I/O error, at which a server may stop.
     nodes_with_errors: Mutex<Vec<NodeId>>,
+    /// The last catch-up of this episode that was not interrupted, and the one that a power loss has followed.
+    caught_up: Mutex<Option<CaughtUp>>,
+    lost_after: Mutex<Option<CaughtUp>>,
 }
 
 /// The last fault of an episode that was injected at a site.
@@ -71,6 +78,8 @@ impl<'r, 'a> Round<'r, 'a> {
             can_transfer: is_available(Kind::Transfer),
             episode: Mutex::default(),
             nodes_with_errors: Mutex::default(),
+            caught_up: Mutex::default(),
+            lost_after: Mutex::default(),
         }
     }
 
@@ -202,37 +211,6 @@ impl<'r, 'a> Round<'r, 'a> {
         Ok(started.map(|(injection, _)| (node, injection)))
     }
 
-    /// Cuts the power of a node that has closed a file without syncing it, before a later snapshot replaces that file.
-    async fn lose_unsynced_files(&self, victim: Option<Victim>) -> Result<Option<Victim>> {
-        if victim.as_ref().is_some_and(|victim| victim.swallowed_error)
-            || !self.run.unhealed.lock().is_empty()
-        {
-            return Ok(victim);
-        }
-        for node in self.run.ctx.node_ids() {
-            let Ok(Ok(files)) = disks::order(&disks::of(self.run.ctx, &node)?, |disk| {
-                disk.unsynced_files()
-            })
-            .await
-            else {
-                continue;
-            };
-            let closed = files
-                .into_iter()
-                .filter(|(_, is_open)| !is_open)
-                .map(|(path, _)| path);
-            if self.explorer.state().sites.is_worth_losing(closed) {
-                let view = View::take(self.run.ctx).await;
-                let is_victim = victim.as_ref().is_some_and(|victim| victim.node == node);
-                let hit = self
-                    .chain(Window::power_loss(&view, &node, is_victim), None, &view)
-                    .await?;
-                return Ok(hit.or(victim));
-            }
-        }
-        Ok(victim)
-    }
-
     fn has_unexplained_exit(&self) -> bool {
         let exits = &self.run.summary.lock().unexpected_exits;
         let errors = self.nodes_with_errors.lock();
@@ -300,7 +278,13 @@ impl<'r, 'a> Round<'r, 'a> {
             let is_over = run.wait(until, None).await? == Go::Stop || began.elapsed() >= timeout;
             if is_verified || is_over {
                 if let Some(last) = self.episode.lock().faults.last_mut() {
-                    last.pause_ms = began.elapsed().as_millis() as u64 + PAUSE_MARGIN_MS;
+                    // The time that it took to prove a failure says nothing about a repetition that passes.
+                    let pause = if is_over {
+                        began.elapsed().min(MAX_PAUSE_AFTER_FAILURE)
+                    } else {
+                        began.elapsed()
+                    };
+                    last.pause_ms = pause.as_millis() as u64 + PAUSE_MARGIN_MS;
                 }
                 let recovery = &mut self.explorer.state().recovery;
                 *recovery = if is_over {
@@ -332,6 +316,7 @@ impl<'r, 'a> Round<'r, 'a> {
     }
 
     fn finish_episode(&self, scenario: Scenario, took: Duration, is_verified: bool) {
+        self.anchor_power_loss(!is_verified);
         let episode = Episode {
             is_verified,
             ..std::mem::take(&mut *self.episode.lock())

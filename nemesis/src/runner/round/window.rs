@@ -1,6 +1,7 @@
 //! A window: the time in which some servers are in one phase. Their sites are armed, and what they pass is recorded.
 
 use super::Round;
+use super::unsynced::CaughtUp;
 use crate::crash_point::trap::Trap;
 use crate::explore::sites::Choice;
 use crate::explore::{Action, Phase, Role, Site};
@@ -210,7 +211,14 @@ impl Round<'_, '_> {
             None => None,
         };
         let passes_before = self.explorer.state().sites.passes(window.phase);
-        self.record_passes(window.phase, &window.nodes).await;
+        let last_rare = self.record_passes(window.phase, &window.nodes).await;
+        if window.phase == Phase::CatchUp {
+            let (node, faults) = (window.nodes[0].0.clone(), self.episode.lock().faults.len());
+            *self.caught_up.lock() =
+                last_rare
+                    .filter(|_| frozen.is_none())
+                    .map(|site| CaughtUp { node, site, faults });
+        }
         let sites = &mut self.explorer.state().sites;
         if window.phase == Phase::Steady {
             sites.note_steady_time(began.elapsed());
@@ -264,13 +272,29 @@ impl Round<'_, '_> {
     }
 
     /// Records the points that these nodes have passed since they were last asked. A disk that cannot be reached is skipped.
-    pub(super) async fn record_passes(&self, phase: Phase, nodes: &[(NodeId, Role)]) {
+    /// Returns the last of them that only this phase passes.
+    pub(super) async fn record_passes(
+        &self,
+        phase: Phase,
+        nodes: &[(NodeId, Role)],
+    ) -> Option<Site> {
+        let mut last_rare = None;
         for (node, role) in nodes {
             match self.drain_points(node).await {
-                Ok(passed) => self.explorer.state().sites.observe(phase, *role, &passed),
+                Ok(passed) => {
+                    let sites = &mut self.explorer.state().sites;
+                    sites.observe(phase, *role, &passed);
+                    let mut passed = passed
+                        .iter()
+                        .map(|(point, _)| sites.site(phase, *role, point));
+                    last_rare = passed.rfind(|site| {
+                        site.phase == phase && !sites.is_known_in(Phase::Steady, &site.point)
+                    });
+                }
                 Err(error) => tracing::warn!(%node, %error, "cannot list the crash points"),
             }
         }
+        last_rare
     }
 
     async fn drain_points(&self, node: &NodeId) -> Result<Vec<(Point, u64)>> {
