@@ -201,7 +201,7 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         Need::LateJoin => (
             system.servers().is_some_and(Servers::can_join_late),
             format!(
-                "the description of {name} does not say how a new server joins; that takes the section `members` or `wipe` \
+                "the description of {name} does not say how a new server joins; that takes the section `members`, or `wipe` without `joins: false` \
                  (docs/membership.md)"
             ),
         ),

@@ -82,7 +82,7 @@ fn a_refusal_names_what_the_description_lacks() {
         ("lag", "`snapshots.installed`"),
         ("members", "section `members`"),
         ("wipe", "section `wipe` or `members`"),
-        ("join", "section `members` or `wipe`"),
+        ("join", "section `members`, or `wipe`"),
         ("lose-everything", "section `backup`"),
     ] {
         let (code, _, refusal) =

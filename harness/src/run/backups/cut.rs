@@ -17,6 +17,8 @@ use std::ops::Range;
 /// Maximum number of lists, and of registers, that are compared.
 const MAX_LISTS: usize = 2_048;
 const MAX_REGISTERS: usize = 256;
+/// Writes to registers leave no trace when they are lost, so those within this time of a lost append are taken to be lost too.
+const LOSS_MARGIN: u64 = 1_000_000_000;
 
 /// The writes of a history that have not failed, by the read that shows them.
 #[derive(Default)]
@@ -131,6 +133,48 @@ impl Writes {
                 .take_if(|time| intervals.iter().any(|lost| lost.contains(time)));
         }
         writes
+    }
+
+    /// Returns the times around the appends that the running cluster has lost by itself since `since`, as in a failover of an
+    /// asynchronous store. The checks of the history report those; a backup is not to blame for them or their neighbors.
+    pub fn lost_by_cluster(&self, operations: &[Operation<'_>], since: u64) -> Vec<Range<u64>> {
+        let mut last_reads = BTreeMap::new();
+        for operation in operations {
+            let result = operation.completion.map(|event| &event.phase);
+            if let (Op::List { key }, Some(Phase::Ok(Ret::List(elements)))) =
+                (&operation.invocation.op, result)
+            {
+                last_reads.insert(key, (operation.invocation.time, elements));
+            }
+        }
+        let mut lost = Vec::new();
+        for (key, (read_at, elements)) in last_reads {
+            let elements = BTreeSet::from_iter(elements.iter().copied().map(Value::Int));
+            let missing = self
+                .lists
+                .get(key)
+                .into_iter()
+                .flatten()
+                .filter(|append| !elements.contains(&append.value));
+            lost.extend(missing.filter_map(|append| {
+                append
+                    .acknowledged
+                    .filter(|time| (since..read_at).contains(time))
+            }));
+        }
+        let around = lost
+            .into_iter()
+            .sorted()
+            .map(|time| time.saturating_sub(LOSS_MARGIN)..time + LOSS_MARGIN);
+        around
+            .coalesce(|a, b| {
+                if b.start <= a.end {
+                    Ok(a.start..b.end)
+                } else {
+                    Err((a, b))
+                }
+            })
+            .collect()
     }
 
     /// Returns the reads that show what a backup contains.

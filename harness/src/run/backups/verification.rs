@@ -44,11 +44,18 @@ pub async fn verify(
     let operations = history
         .operations()
         .map_err(|error| Failure::harness(error.to_string()))?;
+    let (writes, faults) = (Writes::new(&operations), folder.read_faults()?.items);
+    // What is missing from before a restore may be missing because of its backup.
+    let restored_at = taken_back::spans(&faults, &[])
+        .iter()
+        .map(|lost| lost.end)
+        .max();
+    let lost_by_cluster = writes.lost_by_cluster(&operations, restored_at.unwrap_or(0));
     let verifier = Verifier {
         ctx: &ctx,
         policy: backups.policy(),
-        writes: Writes::new(&operations),
-        faults: folder.read_faults()?.items,
+        writes: writes.after_losses(&lost_by_cluster),
+        faults,
     };
     let recorded = |backup: Backup| {
         Some((

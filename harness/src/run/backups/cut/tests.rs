@@ -104,3 +104,23 @@ fn what_an_earlier_restore_has_lost_is_neither_missed_nor_lost_again() {
         }
     );
 }
+
+#[test]
+fn an_append_that_the_final_read_lacks_too_was_lost_by_the_cluster() {
+    let event = |second: u64, kind: &str, f: &str, value: &str| {
+        format!(
+            "{{\"time\":{},\"process\":1,\"type\":\"{kind}\",\"f\":\"{f}\",\"key\":1,\"value\":{value}}}\n",
+            second * SECOND
+        )
+    };
+    let appends = [(1, "1"), (5, "2")].map(|(second, value)| {
+        event(second, "invoke", "append", value) + &event(second + 1, "ok", "append", value)
+    });
+    let text =
+        appends.concat() + &event(9, "invoke", "list", "null") + &event(10, "ok", "list", "[1]");
+    let history = History::from_reader(text.as_bytes(), "test").unwrap();
+    let operations = history.operations().unwrap();
+    let lost = |since| Writes::new(&operations).lost_by_cluster(&operations, since);
+    assert_eq!(lost(0).first(), Some(&(5 * SECOND..7 * SECOND)));
+    assert_eq!((lost(0).len(), lost(8 * SECOND).len()), (1, 0));
+}
