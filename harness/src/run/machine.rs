@@ -44,3 +44,13 @@ fn field(path: &str, name: &str) -> Option<String> {
     let line = text.lines().find(|line| line.starts_with(name))?;
     Some(line.split_once(':')?.1.trim().to_owned())
 }
+
+/// Returns the load average of the last minute divided by the number of CPUs, or 0 if it is not known.
+pub(crate) fn load_per_cpu() -> f64 {
+    let averages = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    let load = averages
+        .split(' ')
+        .next()
+        .and_then(|load| load.parse::<f64>().ok());
+    load.unwrap_or(0.0) / std::thread::available_parallelism().map_or(1.0, |cpus| cpus.get() as f64)
+}

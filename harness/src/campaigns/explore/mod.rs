@@ -238,10 +238,11 @@ impl<'a> Search<'a> {
         let (began, progress) = (Instant::now(), self.session.progress());
         progress.phase("explore", &format!("round {}", before.rounds.len() + 1));
         let run = self.run_once(spec.clone(), seed, Some(self.explorer.clone()));
-        let judged = tokio::select! {
+        let mut judged = tokio::select! {
             judged = run => judged?,
             never = self.show_progress(before) => never,
         };
+        outcome::excuse_outage(&mut judged.results, crate::run::machine::load_per_cpu());
         let log = self.explorer.take_round();
         let load = Duration::from_nanos(
             judged

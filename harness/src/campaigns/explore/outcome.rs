@@ -20,6 +20,8 @@ const SYMPTOMS: [(&str, Option<&str>); 6] = [
     ("outage", Some("availability")),
 ];
 const WRONG_DATA: &str = "wrong-data";
+/// Load average for each CPU from which an outage proves nothing. An exploration by itself causes about half as much.
+const OVERLOAD: f64 = 10.0;
 
 /// Returns the symptoms of a run, most specific first, each with the reason of a check that proves it.
 pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
@@ -36,6 +38,22 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
         Some((*symptom, verdict.reason.as_str()))
     });
     found.collect()
+}
+
+/// Makes a round undecided whose only symptom is an outage, if this machine was overloaded. Servers that get no CPU serve nobody,
+/// and an exploration runs long enough to meet such a moment.
+pub(super) fn excuse_outage(results: &mut Results, load_per_cpu: f64) {
+    let is_only_outage = matches!(symptoms(results)[..], [("outage", _)]);
+    if let Some(verdict) = results
+        .checks
+        .get_mut("availability")
+        .filter(|_| is_only_outage && load_per_cpu >= OVERLOAD)
+    {
+        verdict.reason += &format!(
+            "; but this machine was overloaded (a load average of {load_per_cpu:.0} for each CPU)"
+        );
+        (verdict.valid, results.valid) = (Validity::Unknown, Validity::Unknown);
+    }
 }
 
 pub(super) fn site(site: &nemesis::explore::Site) -> Site {
@@ -118,4 +136,32 @@ pub(super) fn round(judged: &Judged, log: &RoundLog, culprit: Option<usize>) -> 
         }
     }
     round
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checker::Verdict;
+
+    #[test]
+    fn only_an_outage_is_excused_and_only_by_an_overload() {
+        for (invalid, load_per_cpu, expected) in [
+            (&["availability"][..], 20.0, Validity::Unknown),
+            (&["availability"], 4.0, Validity::Invalid),
+            (&["availability", "ledger"], 20.0, Validity::Invalid),
+        ] {
+            let verdicts = invalid
+                .iter()
+                .map(|check| ((*check).to_owned(), Verdict::invalid("wrong")));
+            let mut results = results::measure(&results::Recorded {
+                verdicts: verdicts.collect(),
+                ..Default::default()
+            });
+            excuse_outage(&mut results, load_per_cpu);
+            assert_eq!(
+                (results.valid, results.checks["availability"].valid),
+                (expected, expected)
+            );
+        }
+    }
 }

@@ -11,6 +11,14 @@ use crate::sweep::Target;
 /// The values of one cell in a plot: every measurement, and a bound.
 type Values = (Vec<f64>, Option<f64>);
 
+/// The name and the title of a plot, its values, and the target.
+type Plot<'a> = (
+    &'a str,
+    &'a str,
+    &'a dyn Fn(&BackupCell) -> Values,
+    Option<f64>,
+);
+
 /// Returns the plots of cells that differ only in their interval. `suffix` makes their names unique.
 pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Vec<Picture> {
     let rpo = |cell: &BackupCell| {
@@ -27,7 +35,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
         )
     };
     let bytes = |cell: &BackupCell| (Vec::from_iter(cell.bytes_per_hour()), None);
-    let plots: [(&str, &str, &dyn Fn(&BackupCell) -> Values, _); 3] = [
+    let plots: [Plot; 3] = [
         (
             "rpo",
             "RPO against the backup interval: each loss, and the mean",
@@ -48,12 +56,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
         ),
     ];
     let scale = Scale::of(cells.iter().map(|cell| cell.interval()));
-    let draw = |(name, title, values, target): (
-        &str,
-        &str,
-        &dyn Fn(&BackupCell) -> Values,
-        Option<f64>,
-    )| {
+    let draw = |(name, title, values, target): Plot| {
         let columns = Vec::from_iter(
             cells
                 .iter()
@@ -94,7 +97,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
                         .filter_map(|(x, (_, bound))| Some((*x, y.at((*bound)?)))),
                 );
                 if !bounds.is_empty() {
-                    canvas.path(bounds.into_iter(), Color::Amber, Line::Dashed(2));
+                    canvas.path(bounds, Color::Amber, Line::Dashed(2));
                     key.push(("worst case", Color::Amber));
                 }
                 if let Some(target) = target {
