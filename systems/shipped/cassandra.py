@@ -48,10 +48,11 @@ def literal(value):
     return "null" if value is None else "'" + json.dumps(value).replace("'", "''") + "'"
 
 
-def form(session, addresses, flush_seconds):
-    for address in addresses:
+def form(session, addresses, flush_seconds, servers):
+    # The last node is not among the servers if it joins late.
+    for number in range(1, int(servers) + 1):
         # A server that is still starting would miss the tables.
-        Session(*address.rsplit(":", 1)).close()
+        Session(*addresses[f"n{number}"].rsplit(":", 1)).close()
     replication = {"class": "SimpleStrategy", "replication_factor": len(addresses)}
     session.query(f"CREATE KEYSPACE IF NOT EXISTS shakedown WITH replication = {replication}", "one")
     session.query(
@@ -62,9 +63,10 @@ def form(session, addresses, flush_seconds):
 def perform(session, request):
     f, value, row = request["f"], request["value"], f"WHERE k = {literal(request.get('key', 0))}"
     if f == "form":
-        return form(session, request["addresses"].values(), *value)
+        return form(session, request["addresses"], *value)
     if f == "ready":
-        return session.query("SELECT never FROM shakedown.objects WHERE k = 'ready'", "all")
+        level = "all" if int(value[0]) == len(request["addresses"]) else "quorum"
+        return session.query("SELECT never FROM shakedown.objects WHERE k = 'ready'", level)
     if f == "status":
         started = Reader(session.query("SELECT gossip_generation FROM system.local WHERE key = 'local'", "one")).take("i")
         return {"uptime_ms": max(0, int((time.time() - started) * 1000))}

@@ -16,6 +16,9 @@ settings:
   commitlog.bytes: {default: 67108864, from: 4194304, to: 68719476736, means: interval-bytes, help: size of the commit log at which memtables are flushed}
   flush.seconds: {default: 3600, from: 1, to: 86400, means: interval-seconds, help: between two flushes of a table's memtable}
   heap.mib: {default: 512, from: 256, to: 1000000, help: of each server}
+  # Each backup starts Java on every node, and each restore starts the cluster.
+  backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
+  backup.verify: {default: last, one-of: [all, last], help: "the backups that are restored after the run: all, or the last one and those that faults have used"}
 
 server:
   jar: ["{set.home}/lib/apache-cassandra-*.jar", "{set.home}/lib/cassandra-all-*.jar"]
@@ -60,8 +63,25 @@ server:
       --add-opens=java.base/jdk.internal.ref=ALL-UNNAMED
       --add-opens=java.base/sun.nio.ch=ALL-UNNAMED
       --add-opens=jdk.management/com.sun.management.internal=ALL-UNNAMED
+    nodetool: |
+      exec java @java.args org.apache.cassandra.tools.NodeTool -h 127.0.0.1 -p 1719{number} "$@"
+    # Usage: collect SUBDIRECTORY BACKUP. Moves the SSTables in that subdirectory of each table into a backup.
+    collect: |
+      set -e
+      cd "{data}/data"
+      for toc in shakedown/*/"$1"/*-TOC.txt system_schema/*/"$1"/*-TOC.txt; do
+        [ -e "$toc" ] || continue
+        files=$(sed "s|^|${{toc%TOC.txt}}|" "$toc")
+        # A later flush may still be creating its links. The next increment gets those.
+        [ "$1" != backups ] || ls $files > /dev/null 2>&1 || continue
+        table="$2/${{toc%%/"$1"/*}}"
+        mkdir -p "$table"
+        cp $files "$table"
+        rm $files
+      done
   lists:
     seeds: {each: "{peer.addr}"}
+    other-seeds: {of: others, each: "{peer.addr}"}
   environment:
     CLASSPATH: "{dir}/conf:{set.home}/lib/*"
   prepare:
@@ -70,7 +90,6 @@ server:
     - [sh, -c, "[ {set.sync} = batch ] || echo 'commitlog_sync_period: 10s' >> conf/cassandra.yaml"]
   start:
     - java
-    - "@java.args"
     - -Dcassandra-foreground=yes
     - -Dcassandra.storagedir={data}
     - -Dcassandra.jmx.local.port=1719{number}
@@ -79,15 +98,52 @@ server:
     - -Dcassandra.skip_wait_for_gossip_to_settle=0
     - -Dcassandra.schema_pull_interval_ms=1000
     - -Dcassandra.memtable.row_overhead_size=181
+    # This comes last, so that `wipe` can override the above.
+    - "@java.args"
     - org.apache.cassandra.service.CassandraDaemon
-  form: {client: [form, "{set.flush.seconds}"]}
-  ready: {client: [ready]}
+  form: {client: [form, "{set.flush.seconds}", "{count}"]}
+  ready: {client: [ready, "{count}"]}
   status: {client: [status], tells: {uptime-ms: json.uptime_ms}}
   answers-within: 4m
   late-after: 1s
 
+# As the manual replaces a dead node: its successor takes over the token and streams the data from the other replicas.
+wipe:
+  prepare:
+    # A seed does not bootstrap.
+    - command: [sed, -i, 's/- seeds: .*/- seeds: "{other-seeds}"/', conf/cassandra.yaml]
+    # With the shorter delay, it may bootstrap before it has the schema, and stream nothing.
+    - command: [sh, -c, "echo -Dcassandra.ring_delay_ms=10000 >> java.args"]
+    # A node that joins late has never run, so it replaces nobody.
+    - command: [sh, -c, "! grep -qs CassandraDaemon *.log || echo -Dcassandra.replace_address_first_boot={addr} >> java.args"]
+  finish:
+    - client: [ready, "{count}"]
+    # A successor with the same address receives no writes while it bootstraps.
+    - command: [sh, nodetool, repair, --full, shakedown]
+
+backup:
+  servers: each
+  consistency: per-key
+  full:
+    # From now on, each new SSTable gets a link in its table's directory `backups`.
+    - command: [sh, nodetool, enablebackup]
+    - command: [sh, -c, 'rm -f "$0"/data/*/*/backups/*', "{data}"]
+    - command: [sh, nodetool, snapshot, --tag, "backup-{backup.number}", shakedown, system_schema]
+    - command: [sh, collect, "snapshots/backup-{backup.number}", "{backup}"]
+    - command: [sh, -c, 'rm -r "$0"/data/*/*/snapshots/backup-*', "{data}"]
+  incremental:
+    - command: [sh, nodetool, flush, shakedown]
+    # A restart disables the links, so that only a full backup is complete.
+    - command: [sh, -c, "sh nodetool statusbackup | grep -x running"]
+    - command: [sh, collect, backups, "{backup}"]
+  restore:
+    command: [cp, -R, "{backup}", "{data}/data"]
+  # The nodes' backups were taken at different times, so the replicas differ.
+  load:
+    command: [sh, nodetool, repair, --full, shakedown]
+
 upkeep:
-  repair: {every: 60s, command: [java, "@java.args", org.apache.cassandra.tools.NodeTool, -h, 127.0.0.1, -p, "1719{number}", repair, --full, shakedown]}
+  repair: {every: 60s, command: [sh, nodetool, repair, --full, shakedown]}
 
 client:
   program: [python3, -S, cassandra.py, "{set.consistency}"]
