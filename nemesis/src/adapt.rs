@@ -1,11 +1,11 @@
 //! Fits a plan that was drawn from a seed to what one system can do. Plans for strata are left as they are.
 
 use crate::members::Change;
-use crate::{Kind, Plan};
+use crate::{Kind, Plan, Stream};
 use systems::{RemovedMember, System};
 use testbed::NodeId;
 
-/// Minimum number of backup intervals between two losses of everything, so that each finds a backup of an arbitrary age.
+/// Minimum number of backup intervals between two losses of everything. A random part of another varies the backups' ages.
 const BACKUPS_BETWEEN_LOSSES: u64 = 2;
 
 impl Plan {
@@ -26,13 +26,16 @@ impl Plan {
             let last_ms = (self.faults.iter())
                 .rfind(|fault| fault.kind == Kind::LoseEverything)
                 .map_or(0, |fault| fault.start_ms);
-            let mut earliest_ms = interval_ms.min(last_ms);
+            let mut ages = Stream::derive(self.seed, "nemesis/backup-ages");
+            let mut earliest_ms = (interval_ms + ages.below(interval_ms)).min(last_ms);
             self.faults.retain(|fault| {
                 let is_loss = fault.kind == Kind::LoseEverything;
                 let is_kept = !is_loss || fault.start_ms >= earliest_ms;
                 if is_loss && is_kept {
-                    earliest_ms =
-                        fault.start_ms + fault.duration_ms + BACKUPS_BETWEEN_LOSSES * interval_ms;
+                    earliest_ms = fault.start_ms
+                        + fault.duration_ms
+                        + BACKUPS_BETWEEN_LOSSES * interval_ms
+                        + ages.below(interval_ms);
                 }
                 is_kept
             });
