@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// Maximum time to wait, for a store that starts as fast as most.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Time after which filler is written although the store reports its indexes, because the load alone is too slow.
+const HELP_AFTER: Duration = Duration::from_secs(8);
 /// Minimum interval between two snapshot commands.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -22,7 +24,14 @@ pub(super) async fn by_indexes(
     hold: Duration,
 ) -> Result<(ServerStatus, Option<u64>)> {
     let began = Instant::now();
-    let passed = View::until(ctx, TIMEOUT, POLL_INTERVAL, |view| {
+    // A store that keeps a fixed number of entries compacts its log for certain if enough is written.
+    let keeps_entries = ctx
+        .system
+        .monitor()
+        .is_some_and(|monitor| monitor.entries_kept().is_some());
+    let is_helped = keeps_entries && filler::is_supported(ctx.system.as_ref());
+    let timeout = if is_helped { 2 * TIMEOUT } else { TIMEOUT };
+    let passed = View::until(ctx, timeout, POLL_INTERVAL, |view| {
         let leader = view.leader().filter(|leader| *leader != follower);
         let ahead = leader.and_then(|leader| view.status(leader));
         let held = view.status(follower);
@@ -48,7 +57,7 @@ pub(super) async fn by_indexes(
         let or_unknown =
             |index: Option<u64>| index.map_or("unknown".into(), |index| index.to_string());
         Err(Error::NoEffect(format!(
-            "in {TIMEOUT:?} the leader's first log index ({}) did not pass the last one of {follower} ({}): {advice}",
+            "in {timeout:?} the leader's first log index ({}) did not pass the last one of {follower} ({}): {advice}",
             or_unknown(ahead.and_then(|status| status.first_index)),
             or_unknown(held.and_then(|status| status.last_index)),
         )))
@@ -59,9 +68,17 @@ pub(super) async fn by_indexes(
             take_snapshots(ctx, follower).await;
         }
     };
+    let writes = async {
+        if is_helped {
+            sleep(HELP_AFTER).await;
+            Filler::new(0).fill(ctx, follower, u64::MAX).await;
+        }
+        std::future::pending().await
+    };
     tokio::select! {
         biased;
         passed = passed => passed,
+        never = writes => never,
         never = snapshots => never,
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
     );
     (explained == rpo.lost && rpo.measured && rpo.unread_lists == 0).then(|| {
         format!(
-            "{} of {} acknowledged writes lost in {}, each of which lost up to {}",
+            "{} of {} acknowledged writes lost in {}; the longest loss was {}",
             count(rpo.lost),
             count(rpo.acknowledged),
             several(losses.len(), "restore"),

@@ -58,7 +58,7 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
     let mut section = Section::new("rpo", "RPO and RTO").say(rows).explain(
         "Each run loses everything once, at a random age of its newest backup. The worst case is a loss just before the next \
          backup has finished: the interval plus the mean duration of a backup. A target is held against that. RTO runs from the \
-         loss to the first successful write, and includes the wait of `down`.",
+         loss to the first successful write, and includes the planned wait before the restore.",
     );
     let others = |cell: &&BackupCell| {
         let mut settings = cell.cell.settings.clone();
