@@ -249,7 +249,7 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         Need::Archive => (
             system.archive().is_some() || system.backups().is_some(),
             format!(
-                "the description of {name} does not say how it is backed up and restored; add the section `backup` \
+                "system {name} keeps no archive, and has no way to be backed up; add the section `backup` to its description \
                  (docs/backups.md)"
             ),
         ),
@@ -398,8 +398,8 @@ mod tests {
         cluster.break_with(Fault::NoArchive);
         assert_eq!(
             refusal(&[Kind::LoseEverything], &cluster),
-            "fault `lose-everything` can't be had: the description of fake does not say how it is backed up and restored; \
-             add the section `backup` (docs/backups.md)"
+            "fault `lose-everything` can't be had: system fake keeps no archive, and has no way to be backed up; \
+             add the section `backup` to its description (docs/backups.md)"
         );
     }
 
