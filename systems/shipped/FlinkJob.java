@@ -1,7 +1,9 @@
+import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
 import java.util.List;
 import org.apache.flink.api.common.functions.OpenContext;
 import org.apache.flink.api.common.functions.RichMapFunction;
@@ -73,7 +75,7 @@ public class FlinkJob {
         @Override
         public void run(SourceContext<String> context) throws Exception {
             try (var file = new RandomAccessFile(path, "rw")) {
-                long skipped = replays ? 0 : file.length();
+                long skipped = replays ? firstRetainedOffset() : file.length();
                 byte[] buffer = new byte[4 << 20];
                 while (!cancelled) {
                     file.seek(position);
@@ -90,6 +92,12 @@ public class FlinkJob {
                     Thread.sleep(20);
                 }
             }
+        }
+
+        /** Returns the offset below which a restore has dropped all requests; see flink.py. */
+        private long firstRetainedOffset() throws IOException {
+            var start = new File(path + ".start");
+            return start.exists() ? Long.parseLong(Files.readString(start.toPath())) : 0;
         }
 
         @Override

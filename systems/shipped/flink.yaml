@@ -19,6 +19,7 @@ settings:
   incremental: {default: false, one-of: [false, true], help: checkpoints of rocksdb hold only new files}
   heartbeat.ms: {default: 1000, from: 100, to: 10000, help: "between two heartbeats; Flink's own default is 10000"}
   heap.mib: {default: 256, from: 256, to: 1000000, help: of each job manager and task manager}
+  backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
 
 server:
   jar: ["{set.home}/lib/flink-dist*.jar"]
@@ -116,6 +117,18 @@ server:
   status: {client: [status], leads: {json.leader: "{addr}"}, tells: {leader: json.leader}}
   answers-within: 5m
   late-after: 4s
+
+# A full backup is a savepoint. An increment is a copy of a checkpoint, without the shared files that earlier backups have.
+# A restore replaces {shared} and empties the input queue, since a replay would rebuild the state even from a useless backup.
+backup:
+  full:
+    - &running-job {get: /jobs, ok: {json.jobs.0.status: RUNNING}, value: json.jobs.0.id}
+    - command: [python3, -S, flink.py, "{shared}/../input", "{shared}/output", back-up, "{addr:8081}", "{value}", "{backup}"]
+  incremental:
+    - *running-job
+    - command: [python3, -S, flink.py, "{shared}/../input", "{shared}/output", back-up, "{addr:8081}", "{value}", "{backup}", "{base}"]
+  restore:
+    command: [python3, -S, flink.py, "{shared}/../input", "{shared}/output", restore, "{number}", "{dir}/conf/config.yaml", "{backup}"]
 
 upkeep:
   full-checkpoint:
