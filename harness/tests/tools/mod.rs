@@ -12,9 +12,14 @@ pub mod browser;
 use std::io::Write;
 use std::process::Command;
 
-/// Returns whether `program --version` succeeds.
+/// Returns whether the program prints its version.
 pub fn is_installed(program: &str) -> bool {
-    let found = Command::new(program).arg("--version").output();
+    let argument = if program == "etcdctl" {
+        "version"
+    } else {
+        "--version"
+    };
+    let found = Command::new(program).arg(argument).output();
     found.is_ok_and(|output| output.status.success())
 }
 
