@@ -64,6 +64,11 @@ server:
       while [ "$(sql 'SELECT count(*) FROM pg_replication_slots WHERE NOT temporary')" -ge {others} ]; do sleep 1; done
       # Patroni's wal_keep_size retains eight more segments. A segment is only switched if it has a record.
       for segment in $(seq 10); do sql "SELECT pg_create_restore_point('lag'), pg_switch_wal()"; done
+      # The slots of the other replicas retain these segments until they have received them.
+      for second in $(seq 20); do
+        [ "$(sql 'SELECT count(*) FROM pg_replication_slots WHERE pg_current_wal_lsn() - restart_lsn > 16777216')" = 0 ] && break
+        sleep 1
+      done
       sql CHECKPOINT
     # Each backup records the segment in which the next increment begins, and the target of its recovery.
     backup.sh: |
