@@ -68,8 +68,8 @@ pub struct TuneArgs {
     pub output: Output,
 }
 
-const USUAL_TIME: Duration = Duration::from_secs(600);
-const LEAST_TIME: Duration = Duration::from_secs(120);
+const DEFAULT_TIME: Duration = Duration::from_secs(600);
+const MIN_TIME: Duration = Duration::from_secs(120);
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
     let begun = match &args.from {
@@ -333,9 +333,9 @@ fn begin(
     checked: &Checked,
     setting: IntervalSetting,
 ) -> Result<Store> {
-    let time = args.time.map_or(USUAL_TIME, |time| time.0);
-    if time < LEAST_TIME {
-        let [given, least] = [time, LEAST_TIME].map(humantime::format_duration);
+    let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
+    if time < MIN_TIME {
+        let [given, least] = [time, MIN_TIME].map(humantime::format_duration);
         return Err(Failure::usage(format!(
             "--for {given}: at least {least} are needed for a few runs"
         )));

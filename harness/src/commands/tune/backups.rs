@@ -1,6 +1,6 @@
 //! `shakedown tune --after lose-everything`: a sweep over the backup interval that fits into the time.
 
-use super::{LEAST_TIME, TuneArgs, USUAL_TIME};
+use super::{DEFAULT_TIME, MIN_TIME, TuneArgs};
 use crate::campaigns::sweep::spec::{OURS, SweepSpec};
 use crate::commands::sweep::{self, SweepArgs};
 use crate::exit::{Failure, Result};
@@ -56,12 +56,12 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
             "--rpo is missing: the time of writes that a loss may take, for example --rpo 30s",
         ));
     }
-    let time = args.time.map_or(USUAL_TIME, |time| time.0);
-    if time < LEAST_TIME {
+    let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
+    if time < MIN_TIME {
         return Err(Failure::usage(format!(
             "--for {}: at least {} are needed for a few runs",
             Span(time),
-            Span(LEAST_TIME)
+            Span(MIN_TIME)
         )));
     }
     let intervals = if args.values.is_empty() {
@@ -143,10 +143,10 @@ mod tests {
 
     #[test]
     fn intervals_stay_below_the_rpo_and_fit_into_the_time() {
-        let tried = |rpo| intervals(Duration::from_secs(rpo), USUAL_TIME);
+        let tried = |rpo| intervals(Duration::from_secs(rpo), DEFAULT_TIME);
         assert_eq!(tried(30), [6, 15, 27]);
         assert_eq!(tried(3_600), [10, 25, 45]);
         assert_eq!(tried(0), [1]);
-        assert_eq!(recoveries(&tried(30), USUAL_TIME), 5);
+        assert_eq!(recoveries(&tried(30), DEFAULT_TIME), 5);
     }
 }
