@@ -143,6 +143,28 @@ impl Described {
             true => jar::find(description, &settings)?,
             false => None,
         };
+        let clients = lines::Programs::new(description, &settings, &installation)?;
+        Ok(Self {
+            tested: jar.or_else(|| installation.tested(description, &program)),
+            program,
+            ..Self::assemble(description, settings, installation, clients)?
+        })
+    }
+
+    /// Returns the store with its default settings, without looking for any program. It reports what it supports, but cannot run.
+    #[doc(hidden)]
+    pub fn uninstalled(description: &'static Description) -> Result<Self> {
+        let settings = description.settle(&BTreeMap::new())?;
+        let clients = lines::Programs::unchecked(description, &settings, None, None);
+        Self::assemble(description, settings, Arc::default(), clients)
+    }
+
+    fn assemble(
+        description: &'static Description,
+        settings: BTreeMap<String, String>,
+        installation: Arc<Installation>,
+        clients: lines::Programs,
+    ) -> Result<Self> {
         let named = description.server_program(&settings);
         Ok(Self {
             description,
@@ -151,13 +173,13 @@ impl Described {
             releases: Releases::of(&named.unwrap_or_default()),
             processes: Processes::of(&description.system),
             deployment: Deployment {
-                installation: installation.clone(),
-                ..Deployment::new(description, settings.clone())
+                installation,
+                ..Deployment::new(description, settings)
             },
-            clients: Arc::new(lines::Programs::new(description, &settings, &installation)?),
+            clients: Arc::new(clients),
             http: crate::request::http(0)?,
-            tested: jar.or_else(|| installation.tested(description, &program)),
-            program,
+            tested: None,
+            program: PathBuf::new(),
             awaited: Default::default(),
             formed: AtomicBool::new(false),
         })

@@ -35,8 +35,7 @@ pub(super) fn by_system() -> Vec<(&'static str, Vec<Kind>)> {
         settings: [("archive".into(), "folder".into())].into(),
     };
     let described = shipped::all().iter().map(|description| {
-        Described::at(description, Options::default(), true)
-            .map(|system| Arc::new(system) as Arc<dyn System>)
+        Described::uninstalled(description).map(|system| Arc::new(system) as Arc<dyn System>)
     });
     let all = std::iter::once(systems::by_name(systems::strata::NAME, archiving))
         .chain(described)

@@ -63,12 +63,8 @@ impl Programs {
         settings: &BTreeMap<String, String>,
         installation: &Installation,
     ) -> Result<Self> {
-        let client = description.client.as_ref();
-        let (words, names) = (
-            description.client_command(),
-            StaticNames::new(description, settings),
-        );
-        let command = fill_all(words, &names);
+        let names = StaticNames::new(description, settings);
+        let words = description.client_command();
         let mut program = words.first().and_then(|word| word.fill(&names).ok());
         let container =
             installation.for_client(description, program.as_deref().unwrap_or_default())?;
@@ -82,7 +78,20 @@ impl Programs {
             })?;
             *program = found.display().to_string();
         }
-        Ok(Self {
+        Ok(Self::unchecked(description, settings, program, container))
+    }
+
+    /// Creates the pool without looking for the program.
+    pub fn unchecked(
+        description: &'static Description,
+        settings: &BTreeMap<String, String>,
+        program: Option<String>,
+        container: Option<Container>,
+    ) -> Self {
+        let client = description.client.as_ref();
+        let names = StaticNames::new(description, settings);
+        let command = fill_all(description.client_command(), &names);
+        Self {
             clocks: client
                 .filter(|client| client.stamps)
                 .map(|_| ClientClocks::default()),
@@ -102,7 +111,7 @@ impl Programs {
             requests: AtomicU64::new(1),
             seats: AtomicU64::new(1),
             record: Arc::default(),
-        })
+        }
     }
 
     /// A new run, with a folder for what the processes say on standard error.
