@@ -189,3 +189,54 @@ fn small_histories_get_their_answers() {
         }
     }
 }
+
+/// Each row of `inputs/cases.tsv` has a file, the arguments of `shakedown check` and the exit code.
+#[test]
+fn inputs_that_were_misread_get_their_exit_codes() {
+    let Some(folder) = folder().map(|folder| folder.join("inputs")) else {
+        return;
+    };
+    let Ok(table) = fs::read_to_string(folder.join("cases.tsv")) else {
+        tools::skip_unavailable("the shared table inputs/cases.tsv is missing");
+        return;
+    };
+    let mut wrong = Vec::new();
+    for row in table
+        .lines()
+        .skip(1)
+        .filter(|row| !row.starts_with("kafka"))
+    {
+        let [file, arguments, expected, ..] = row.split('\t').collect::<Vec<_>>()[..] else {
+            panic!("{row}")
+        };
+        let model = arguments.strip_prefix("--model ").expect(row);
+        let bytes = fs::read(folder.join(file)).unwrap();
+        let (code, message) =
+            match formats::read_for_model(&bytes[..], file, Options::default(), Some(model)) {
+                Ok(reading) => {
+                    let verdicts =
+                        check_all(&reading.history, &checkers_for(model).unwrap(), BUDGET);
+                    let code = match verdicts.values().map(|verdict| verdict.valid).max() {
+                        Some(Validity::Valid) => "0",
+                        Some(Validity::Invalid) => "1",
+                        _ => "2",
+                    };
+                    (
+                        code,
+                        verdicts
+                            .into_values()
+                            .map(|verdict| verdict.reason + "\n")
+                            .collect(),
+                    )
+                }
+                Err(error) => ("254", error.to_string()),
+            };
+        let is_untrue = ["got no token", "no read ever succeeded"]
+            .iter()
+            .any(|words| message.contains(words));
+        if code != expected || is_untrue || message.len() > 1_000 {
+            wrong.push(format!("{file}: {code}, expected {expected}: {message}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}

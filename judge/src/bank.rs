@@ -7,19 +7,24 @@
 //! The accounts are those of the first `read-all`, or, without any, of the first transaction among those
 //! that read the most registers. The total is the one given, or that of the first read of all accounts
 //! that ended. A read of some accounts only is judged by its balances. Reads that found every account
-//! empty before any that found money are taken for reads before the bank opened.
+//! empty before any money was found or moved are taken for reads before the bank opened.
+//!
+//! Each of Jepsen's independent keys is a bank of its own.
 
-use crate::findings::registers::observed;
+use crate::findings::registers::{is_fully_observed, observed};
 use crate::findings::{Case, Findings, examine, ms, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
-use crate::verdict::{Budget, Checker, Verdict};
+use crate::model::{Model, MultiRegister};
+use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many wrong reads are listed in the details.
 const LISTED: usize = 20;
+
+const NEVER_READ: &str = "all accounts were never read at once";
 
 /// Judges the snapshots in a history of transfers, in O(n log n) for n balances read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,6 +81,40 @@ impl Bank {
         }
     }
 
+    /// Returns the worst verdict of all banks. One that was never read matters only if none was.
+    fn judge_all(
+        self,
+        operations: &[Operation<'_>],
+        meter: &mut Meter,
+    ) -> Result<Verdict, Exhausted> {
+        let bank = |operation: &Operation<'_>| MultiRegister::partition(operation.op());
+        if operations.iter().all(|operation| bank(operation).is_none()) {
+            return self.judge(operations, meter);
+        }
+        let mut banks: BTreeMap<Option<Key>, Vec<Operation<'_>>> = BTreeMap::new();
+        for operation in operations {
+            banks.entry(bank(operation)).or_default().push(*operation);
+        }
+        let count = banks.keys().flatten().count();
+        banks.retain(|_, operations| operations.iter().any(|one| !observed(one).is_empty()));
+        let mut worst: Option<Verdict> = None;
+        for (key, operations) in banks {
+            let mut verdict = self.judge(&operations, meter)?;
+            if worst
+                .as_ref()
+                .is_none_or(|worst| verdict.valid > worst.valid)
+            {
+                if let Some(key) = key.filter(|_| verdict.valid != Validity::Valid) {
+                    verdict.reason = format!("in bank {key}, {}", verdict.reason);
+                }
+                worst = Some(verdict);
+            }
+        }
+        Ok(worst
+            .unwrap_or_else(|| Verdict::unknown(NEVER_READ))
+            .with("banks", count))
+    }
+
     fn judge(self, operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
         let snapshots = snapshots(operations);
         let accounts = accounts(&snapshots);
@@ -100,12 +139,18 @@ impl Bank {
             shown: None,
         });
         let mut open = false;
+        let mut fraction = None;
+        let transfers = operations
+            .iter()
+            .filter(|one| matches!(one.op(), Op::Transfer { .. }));
+        let first_transfer = transfers.filter_map(Operation::succeeded_at).min();
         for snapshot in &snapshots {
             meter.work(1 + snapshot.balances.len())?;
             let Snapshot {
                 operation,
                 balances,
             } = snapshot;
+            open |= first_transfer.is_some_and(|at| at < operation.invoked_at);
             if !open && balances.iter().all(|(_, balance)| **balance == Value::Nil) {
                 figures.before_opening += 1;
                 continue;
@@ -121,7 +166,6 @@ impl Bank {
                     Case::new(text, [*operation])
                 });
             }
-            let numbers: Vec<i64> = balances.iter().filter_map(number).collect();
             if !self.overdrafts
                 && let Some((account, balance)) = balances
                     .iter()
@@ -129,12 +173,21 @@ impl Bank {
                     .min_by_key(|(_, balance)| *balance)
                     .filter(|(_, balance)| *balance < 0)
             {
-                findings.add_weighed("overdrawn", u128::from(balance.unsigned_abs()), || {
+                findings.add_weighed("overdrawn", balance.unsigned_abs(), || {
                     let text = format!("{} read {balance} in account {account}", who(operation));
                     Case::new(text, [*operation])
                 });
             }
             if let Some((account, held)) = balances.iter().find(|entry| number(entry).is_none()) {
+                if held.is_number() {
+                    fraction.get_or_insert_with(|| {
+                        format!(
+                            "{} read {held} in account {account}, but only integers are summed",
+                            who(operation)
+                        )
+                    });
+                    continue;
+                }
                 findings.add("no_balance", || {
                     let text = format!("{} read {held} in account {account}", who(operation));
                     Case::new(text, [*operation])
@@ -146,7 +199,7 @@ impl Bank {
                 figures.partial += 1;
                 continue;
             }
-            let sum: i128 = numbers.iter().map(|n| i128::from(*n)).sum();
+            let sum: i128 = balances.iter().filter_map(number).sum();
             let total = total.get_or_insert(Total {
                 amount: sum,
                 by: Some(operation),
@@ -162,10 +215,8 @@ impl Bank {
             }
         }
         let unjudged = figures.judged == figures.partial;
-        let verdict = findings.verdict(|| match unjudged {
-            true => Verdict::unknown("all accounts were never read at once"),
-            false => Verdict::valid(),
-        });
+        let doubt = fraction.or_else(|| unjudged.then(|| NEVER_READ.to_owned()));
+        let verdict = findings.verdict(|| doubt.map_or_else(Verdict::valid, Verdict::unknown));
         Ok(figures
             .tell(verdict)
             .with("accounts", accounts.len())
@@ -178,9 +229,10 @@ impl Checker for Bank {
         "bank"
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
         match op {
-            Op::Transfer { .. } | Op::ReadAll { .. } | Op::Txn { .. } => true,
+            Op::Transfer { .. } | Op::ReadAll { .. } => true,
+            Op::Txn { .. } => is_fully_observed(op, ret),
             // Opens an account: reads show whether it did.
             Op::Cas { from, .. } => *from == Value::Nil,
             _ => false,
@@ -193,7 +245,7 @@ impl Checker for Bank {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            self.judge(operations, meter)
+            self.judge_all(operations, meter)
         })
     }
 }
@@ -283,11 +335,8 @@ fn accounts<'a>(snapshots: &[Snapshot<'a>]) -> BTreeSet<&'a Key> {
         .collect()
 }
 
-fn number((_, balance): &(&Key, &Value)) -> Option<i64> {
-    match balance {
-        Value::Int(n) => Some(*n),
-        _ => None,
-    }
+fn number((_, balance): &(&Key, &Value)) -> Option<i128> {
+    balance.as_integer()
 }
 
 /// Figures in files are 64 bits wide.

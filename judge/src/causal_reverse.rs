@@ -4,9 +4,9 @@
 //! writes by several clocks can show it: serializable, but not strictly so. Judged are reads of several
 //! registers at once (each written once, nil at first), and reads of sets that only grow, where an
 //! element counts as a register. One read is judged by itself: of what it could see, the unseen write
-//! that was acknowledged first against the seen write that was invoked last.
+//! that was acknowledged first against the seen write that was invoked last. A value that nobody wrote is a violation as well.
 
-use crate::findings::registers::{is_on_registers, observed, written};
+use crate::findings::registers::{check_written, is_fully_observed, observed, written};
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
@@ -37,6 +37,8 @@ struct Writes<'a> {
     of: HashMap<Cell<'a>, Written<'a>>,
     /// The acknowledged elements of each set in the order of their acknowledgements.
     acknowledged: HashMap<&'a Key, Vec<(usize, i64)>>,
+    /// Elements that were added and removed, and are not judged.
+    removed: HashSet<Cell<'a>>,
     /// Writes of registers that were written before: the first of each.
     again: Option<(&'a Key, &'a Operation<'a>)>,
 }
@@ -47,7 +49,7 @@ impl Checker for CausalReverse {
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        is_on_registers(op, ret)
+        is_fully_observed(op, ret)
             || matches!(op, Op::Add { .. } | Op::Remove { .. } | Op::List { .. })
     }
 
@@ -64,19 +66,45 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
             who(operation)
         )));
     }
-    let mut findings = Findings::of(&[("reversed", "reads saw a later write without an earlier")]);
+    let mut findings = Findings::of(&[
+        ("reversed", "reads saw a later write without an earlier"),
+        ("unexpected", "values were read that nobody wrote"),
+    ]);
     let mut reads = 0u64;
     for read in operations {
         meter.work(1)?;
         let (seen, unseen) = match (read.op(), read.ret()) {
             (Op::List { key }, Some(Ret::List(items))) => {
                 meter.work(items.len())?;
-                writes.split_set(key, items)
+                let (seen, unseen, stranger) = writes.split_set(key, items);
+                if let Some(item) = stranger {
+                    findings.add("unexpected", || {
+                        Case::new(
+                            format!(
+                                "{} read {}, which nobody added successfully",
+                                who(read),
+                                item.name()
+                            ),
+                            [read],
+                        )
+                    });
+                }
+                (seen, unseen)
             }
-            (Op::Read { .. }, _) | (_, None) => continue,
+            (_, None) => continue,
             _ => {
                 let observed = observed(read);
                 meter.work(observed.len())?;
+                for &(key, value) in observed.iter().filter(|(_, value)| **value != Value::Nil) {
+                    let writer = writes
+                        .of
+                        .get(&Cell::Register(key))
+                        .map(|written| written.by);
+                    check_written(read, (key, value), writer, &mut findings);
+                }
+                if matches!(read.op(), Op::Read { .. }) {
+                    continue;
+                }
                 writes.split_registers(&observed)
             }
         };
@@ -134,7 +162,8 @@ impl<'a> Writes<'a> {
                 }
             }
         }
-        writes.of.retain(|item, _| !removed.contains(item));
+        removed.retain(|item| writes.of.remove(item).is_some());
+        writes.removed = removed;
         for (item, written) in &writes.of {
             let Cell::Element(key, value) = item else {
                 continue;
@@ -164,12 +193,20 @@ impl<'a> Writes<'a> {
         }
     }
 
-    /// Of the elements seen the one invoked last, of the others the one acknowledged first.
-    fn split_set(&self, key: &'a Key, items: &[i64]) -> (By<'a>, By<'a>) {
+    /// Of the elements seen the one invoked last, of the others the one acknowledged first, and an element that nobody added.
+    fn split_set(&self, key: &'a Key, items: &[i64]) -> (By<'a>, By<'a>, Option<Cell<'a>>) {
+        let mut stranger = None;
         let seen: HashSet<i64> = items.iter().copied().collect();
         let last = items
             .iter()
-            .filter_map(|value| self.writer(Cell::Element(key, *value)))
+            .filter_map(|value| {
+                let item = Cell::Element(key, *value);
+                let writer = self.writer(item);
+                if writer.is_none() && !self.removed.contains(&item) {
+                    stranger.get_or_insert(item);
+                }
+                writer
+            })
             .max_by_key(|(_, by)| by.invoked_at);
         // Passes over no more elements than were seen.
         let missed = self
@@ -180,7 +217,7 @@ impl<'a> Writes<'a> {
             .map(|(_, value)| *value)
             .find(|value| !seen.contains(value))
             .and_then(|value| self.acknowledger(Cell::Element(key, value)));
-        (last, missed)
+        (last, missed, stranger)
     }
 
     /// The same of the registers that were read.

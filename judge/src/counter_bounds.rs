@@ -53,7 +53,7 @@ impl Checker for CounterBounds {
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        matches!(op, Op::Add { .. } | Op::Read { .. })
+        crate::model::of_counters(op)
     }
 
     fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
@@ -102,7 +102,9 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
                 let highest = before.acknowledged.down + sums.invoked.up;
                 let read = match operation.ret() {
                     Some(Ret::Value(Value::Nil)) => 0,
-                    Some(Ret::Value(Value::Int(n))) => i128::from(*n),
+                    Some(Ret::Value(value)) if value.as_integer().is_some() => {
+                        value.as_integer().unwrap_or_default()
+                    }
                     other => {
                         findings.add("not_a_number", || {
                             let what = match other {

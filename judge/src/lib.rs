@@ -47,6 +47,7 @@ pub mod causal;
 pub mod causal_reverse;
 mod check;
 pub mod counter_bounds;
+mod coverage;
 pub mod crashes;
 pub mod explain;
 pub mod fault_windows;

@@ -7,9 +7,9 @@
 //!
 //! Judged are registers that are written once and nil at first, and operations that read several of them
 //! at once. What a read saw was written before it, and what it did not see after it: the reads agree on an
-//! order of the writes if and only if there is no circle.
+//! order of the writes if and only if there is no circle. A value that nobody wrote is a violation as well.
 
-use crate::findings::registers::{is_on_registers, observed, written};
+use crate::findings::registers::{check_written, is_fully_observed, observed, written};
 use crate::findings::{Case, Findings, Precedence, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
@@ -37,7 +37,7 @@ impl Checker for LongFork {
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        is_on_registers(op, ret)
+        is_fully_observed(op, ret)
     }
 
     fn compares_processes_in_time(&self) -> bool {
@@ -66,9 +66,21 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
     let (mut order, mut items) = (Precedence::default(), Vec::new());
     let mut writes: HashMap<&Key, u32> = HashMap::new();
     let mut reads = 0u64;
+    let mut findings = Findings::of(&[
+        ("forks", "circles of reads disagree"),
+        ("unexpected", "values were read that nobody wrote"),
+    ]);
     for operation in operations {
         let observed = observed(operation);
         meter.work(1 + observed.len())?;
+        for &(key, value) in observed.iter().filter(|(_, value)| **value != Value::Nil) {
+            check_written(
+                operation,
+                (key, value),
+                writers.get(key).copied(),
+                &mut findings,
+            );
+        }
         if observed.len() < 2 {
             continue;
         }
@@ -86,7 +98,6 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
             }
         }
     }
-    let mut findings = Findings::of(&[("forks", "circles of reads disagree")]);
     if let Some(circle) = order.circle(meter)? {
         let mut circle: Vec<ReadOrWrite<'_>> =
             circle.iter().map(|node| items[*node as usize]).collect();

@@ -14,6 +14,18 @@ const REASON_CHARS: usize = 160;
 /// The reason of an operation whose end is not in the history.
 const OPEN: &str = "not ended when the history ended";
 
+const ONLY_NIL_READS: &str =
+    "every successful read returned nil and was ignored; --nil-reads seen checks them";
+
+/// Returns why a check of objects is unknown when none of their operations counts as successful.
+pub(crate) fn nothing_succeeded(has_ignored_nil_reads: bool) -> Verdict {
+    Verdict::unknown(if has_ignored_nil_reads {
+        ONLY_NIL_READS
+    } else {
+        "no operation of this model succeeded: nothing was shown"
+    })
+}
+
 /// How the operations of one kind ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
@@ -81,13 +93,21 @@ impl Checker for Stats {
             Ok(operations) => operations,
             Err(error) => return Verdict::unknown(format!("not a history: {error}")),
         };
-        verdict(&counts(&operations), errors(&operations))
+        let errors = errors(&operations);
+        let counts = counts(&operations);
+        let no_read_succeeded = counts.get("read").is_some_and(|reads| reads.ok == 0);
+        verdict(
+            &counts,
+            errors,
+            no_read_succeeded && operations.iter().any(Operation::is_ignored_nil_read),
+        )
     }
 }
 
 pub(crate) fn verdict(
     counts: &BTreeMap<&'static str, Counts>,
     errors: BTreeMap<String, Counts>,
+    has_ignored_nil_reads: bool,
 ) -> Verdict {
     let operations: u64 = counts
         .values()
@@ -102,6 +122,12 @@ pub(crate) fn verdict(
         Verdict::unknown("the history has no operations")
     } else if never.is_empty() {
         Verdict::valid()
+    } else if has_ignored_nil_reads && never.contains(&"read") {
+        let others = never.iter().filter(|name| **name != "read");
+        let others: String = others
+            .map(|name| format!("; no {name} ever succeeded"))
+            .collect();
+        Verdict::unknown(format!("{ONLY_NIL_READS}{others}"))
     } else {
         Verdict::unknown(format!("no {} ever succeeded", never.join(", no ")))
     };

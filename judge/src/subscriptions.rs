@@ -4,7 +4,7 @@
 //! that the stream has no other events up to its last position. A watcher may be behind for any time.
 
 use crate::findings::{Case, Findings, examine, who};
-use crate::history::Operation;
+use crate::history::{Operation, elements};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::BTreeMap;
@@ -46,10 +46,10 @@ impl Checker for Subscriptions {
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        matches!(
-            op,
-            Op::Publish { .. } | Op::Remove { .. } | Op::Watch { .. }
-        )
+        match op {
+            Op::Remove { value, .. } => !elements::is_interned(*value),
+            _ => matches!(op, Op::Publish { .. } | Op::Watch { .. }),
+        }
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
@@ -147,11 +147,11 @@ impl<'h> Stream<'h> {
                     last = last.max(at);
                     continue;
                 }
-                _ => {
-                    self.unfit = Some(format!(
-                        "{} got a position or an event that is no whole number",
-                        who(watch)
-                    ));
+                (ref at, ref event) => {
+                    findings.add("unexpected", || {
+                        let text = format!("{} got {event} at position {at}, but positions and events are integers", who(watch));
+                        Case::new(text, [watch])
+                    });
                     return;
                 }
             };
@@ -279,14 +279,15 @@ impl<'h> Stream<'h> {
                 }
                 continue;
             }
-            let Some(moment) = write.succeeded_at().filter(|_| self.makes_event(write)) else {
+            let from = before.map_or(0, |before| before.0);
+            let makes_event = || self.makes_event(write, before.map(|before| before.0));
+            let Some(moment) = write.succeeded_at().filter(|_| makes_event()) else {
                 continue;
             };
             let Some((_, &(to, next, watch))) = earliest.range(moment..).next() else {
                 pending += 1;
                 continue;
             };
-            let from = before.map_or(0, |before| before.0);
             if watched
                 .range(..=from)
                 .next_back()
@@ -302,8 +303,9 @@ impl<'h> Stream<'h> {
         pending
     }
 
-    /// Removing what is not there makes none.
-    fn makes_event(&self, write: Done<'_>) -> bool {
+    /// Removing a value makes an event only if the value is there: its publish was acknowledged, or stands at or before
+    /// position `reached`, which the stream had reached when the removal began.
+    fn makes_event(&self, write: Done<'_>, reached: Option<i64>) -> bool {
         let Op::Remove { value, .. } = write.op() else {
             return true;
         };
@@ -313,5 +315,9 @@ impl<'h> Stream<'h> {
             .copied()
             .and_then(Operation::succeeded_at);
         published.is_some_and(|moment| moment < write.invoked_at)
+            || self
+                .positions
+                .get(value)
+                .is_some_and(|(at, _)| Some(*at) <= reached)
     }
 }

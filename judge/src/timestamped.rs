@@ -8,6 +8,7 @@
 //! writers that began before its end have ended. A writer that begins later and commits into its snapshot is a violation.
 
 use crate::history::Structure;
+use crate::history::data::SCOPE_SEPARATOR;
 use crate::meter::Meter;
 use crate::{
     Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Value, Verdict,
@@ -186,7 +187,7 @@ impl Replay {
         invoked: u64,
         completed: u64,
     ) -> Result<(), Verdict> {
-        let is = |key: &Key, name: &str| matches!(key, Key::Text(text) if **text == *name);
+        let is = |key: &Key, name: &str| matches!(key, Key::Text(text) if text.strip_suffix(name).is_some_and(|scope| scope.is_empty() || scope.ends_with(SCOPE_SEPARATOR)));
         let timestamp =
             |name: &str| match ops.iter().zip(seen).find(|(step, _)| is(step.key(), name)) {
                 Some((_, Seen::Value(Value::Int(at)))) => Ok(*at),
@@ -332,7 +333,9 @@ impl Replay {
                     continue;
                 }
                 Some(name) => format!("T{name} wrote {value} there at {commit}"),
-                None => "nothing was written there by then".to_owned(),
+                None => {
+                    "no transaction that began before its end had written there by then".to_owned()
+                }
             };
             self.misread(
                 read.invoked,

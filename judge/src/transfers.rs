@@ -98,6 +98,7 @@ impl Transfers {
         let mut findings = Findings::of(&[
             ("wrong_total", "totals are wrong"),
             ("wrong_balance", "accounts hold what no transfers leave"),
+            ("no_balance", "reads show accounts without a balance"),
             ("overdrawn", "reads show overdrawn accounts"),
         ]);
         let mut accounts: BTreeMap<&Key, Account<'_>> = BTreeMap::new();
@@ -138,32 +139,42 @@ impl Transfers {
                     unknown.extend((!certain).then_some((from, to, amount)));
                 }
                 Op::Read { key } => {
-                    let balance = match operation.ret() {
-                        Some(Ret::Value(Value::Int(balance))) => balance,
-                        // An account that is gone holds nothing.
-                        Some(Ret::Value(Value::Nil))
-                            if accounts.get(key).is_some_and(|one| one.is_open) =>
-                        {
-                            &0
-                        }
-                        _ => continue,
+                    let Some(Ret::Value(value)) = operation.ret() else {
+                        continue;
                     };
-                    if *balance < 0 {
-                        findings.add_weighed(
-                            "overdrawn",
-                            u128::from(balance.unsigned_abs()),
-                            || {
+                    let existed = |account: &Account<'_>| {
+                        account.is_open
+                            || account
+                                .reads
+                                .iter()
+                                .any(|(read, _)| read.precedes(operation))
+                    };
+                    let balance = match value.as_integer() {
+                        Some(balance) => balance,
+                        // An account that is gone holds nothing.
+                        None if *value == Value::Nil && accounts.get(key).is_some_and(existed) => 0,
+                        None if *value == Value::Nil || value.is_number() => continue,
+                        None => {
+                            findings.add("no_balance", || {
                                 let text =
-                                    format!("{} read {balance} in account {key}", who(operation));
+                                    format!("{} read {value} in account {key}", who(operation));
                                 Case::new(text, [operation])
-                            },
-                        );
+                            });
+                            continue;
+                        }
+                    };
+                    if balance < 0 {
+                        findings.add_weighed("overdrawn", balance.unsigned_abs(), || {
+                            let text =
+                                format!("{} read {balance} in account {key}", who(operation));
+                            Case::new(text, [operation])
+                        });
                     }
                     accounts
                         .entry(key)
                         .or_default()
                         .reads
-                        .push((operation, (*balance).into()));
+                        .push((operation, balance));
                 }
                 _ => {}
             }
@@ -247,11 +258,15 @@ impl Checker for Transfers {
         "transfers"
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
         match op {
-            Op::Transfer { .. } | Op::Read { .. } => true,
+            Op::Transfer { from, .. } => from.scope().is_none(),
+            // Fractions are not summed.
+            Op::Read { .. } => {
+                !matches!(ret, Some(Ret::Value(value)) if value.is_number() && value.as_integer().is_none())
+            }
             // Opens an account.
-            Op::Cas { from, .. } => *from == Value::Nil,
+            Op::Cas { from, to, .. } => *from == Value::Nil && matches!(to, Value::Int(_)),
             _ => false,
         }
     }

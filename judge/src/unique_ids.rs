@@ -20,8 +20,9 @@ impl Checker for UniqueIds {
         "unique-ids"
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        matches!(op, Op::Generate { .. })
+    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        // Nil is not an id.
+        matches!(op, Op::Generate { .. }) && ret != Some(&Ret::Value(Value::Nil))
     }
 
     fn compares_processes_in_time(&self) -> bool {

@@ -114,6 +114,12 @@ fn oracle(history: &History) -> Validity {
                 .collect(),
             _ => continue,
         };
+        if !seen
+            .iter()
+            .all(|one| writes.iter().any(|(_, item)| item == one))
+        {
+            return Validity::Invalid;
+        }
         for (later, item) in &writes {
             any |= later.is_ok() || seen.contains(item);
             for (earlier, missed) in &writes {

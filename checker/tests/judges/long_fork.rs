@@ -11,7 +11,7 @@ const KEYS: i64 = 5;
 fn write(key: i64) -> Op {
     Op::Write {
         key: key.into(),
-        value: Value::Int(key * 10),
+        value: Value::Int(1),
     }
 }
 
@@ -104,7 +104,15 @@ fn oracle(history: &History) -> Validity {
         }
     }
     let fork = (0..keys.len()).any(|key| before[key][key]);
-    match (fork, seen.is_empty()) {
+    let is_written = |key: &Key| {
+        all.iter()
+            .any(|o| o.failure().is_none() && o.op().key() == Some(key))
+    };
+    let unwritten = seen
+        .iter()
+        .flatten()
+        .any(|(key, held)| *held && !is_written(key));
+    match (fork || unwritten, seen.is_empty()) {
         (true, _) => Validity::Invalid,
         (false, true) => Validity::Unknown,
         (false, false) => Validity::Valid,

@@ -2,7 +2,8 @@
 //! histories is that of an oracle that compares everything with everything.
 //!
 //! `scene` plays random clients, `agreement` compares verdicts; then one file for each checker. `golden` has histories as
-//! text with all that is said of them, `jepsen` files as Jepsen writes them.
+//! text with all that is said of them, `jepsen` files as Jepsen writes them, `shapes` values and results of every shape.
+//! `corruption` holds every model against a reference, from text to verdict.
 
 mod agreement;
 mod availability;
@@ -12,6 +13,7 @@ mod cases;
 mod causal;
 mod causal_reverse;
 mod commit_order;
+mod corruption;
 mod counter_bounds;
 mod direct;
 mod golden;
@@ -25,6 +27,7 @@ mod monotonic;
 mod notation;
 mod scene;
 mod set_full;
+mod shapes;
 mod subscriptions;
 mod timestamped;
 mod together;

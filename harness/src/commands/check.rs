@@ -22,6 +22,9 @@ use text::shown;
 const MEMORY_SHARE: u64 = 4;
 const MEMORY_MIN: u64 = 16 << 20;
 
+/// Maximum length of a model in the summary: its argument may be a value of any size.
+const MAX_MODEL_CHARS: usize = 200;
+
 /// How far a stream has come.
 const TELL_EVERY: Duration = Duration::from_secs(10);
 
@@ -162,7 +165,12 @@ fn whole(args: &Check, budget: Budget, tell: &dyn Fn(&str)) -> Result<(Judged, b
         format,
         cut,
         notes,
-    } = history_file::read(&args.history, &args.input, Some(budget.memory as u64))?;
+    } = history_file::read(
+        &args.history,
+        &args.input,
+        args.model.as_deref(),
+        Some(budget.memory as u64),
+    )?;
     let model = match (&args.model, &history.header) {
         (Some(model), _) => model.clone(),
         (None, Some(header)) => header.model.clone(),
@@ -285,7 +293,8 @@ fn explain(
 }
 
 fn print(model: &str, events: usize, verdicts: &BTreeMap<String, Verdict>, worst: Validity) {
-    let model = shown::word(model);
+    let model = shown::short(model, MAX_MODEL_CHARS);
+    let model = shown::word(&model);
     println!("{worst}: {events} events, model {model}");
     for (name, verdict) in verdicts {
         match verdict.reason.as_str() {

@@ -32,7 +32,7 @@ pub fn run(args: &Convert) -> Result<u8> {
         checker::checkers_for(model).map_err(Failure::usage)?;
     }
     let most = free_memory();
-    let reading = history_file::read(&args.from, &args.input, most)?;
+    let reading = history_file::read(&args.from, &args.input, args.model.as_deref(), most)?;
     if reading.cut {
         return Err(Failure::usage(format!(
             "{}: more than {} of text, for which there is no free memory",

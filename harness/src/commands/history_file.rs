@@ -16,14 +16,21 @@ pub fn options(input: &Input, text_max: Option<u64>) -> Options {
     }
 }
 
-/// Reads a file, or standard input where it is called `-`; at most so many bytes of text.
-pub fn read(path: &Path, input: &Input, text_max: Option<u64>) -> Result<Reading> {
+/// Reads a file, or standard input where it is called `-`; at most so many bytes of text. The default `model` is the header's.
+pub fn read(
+    path: &Path,
+    input: &Input,
+    model: Option<&str>,
+    text_max: Option<u64>,
+) -> Result<Reading> {
     let options = options(input, text_max);
-    match path.as_os_str() == "-" {
-        true => formats::read(io::stdin().lock(), "standard input", options),
-        false => formats::read_path(path, options),
-    }
-    .map_err(Failure::usage)
+    let reading = if path.as_os_str() == "-" {
+        formats::read_for_model(io::stdin().lock(), "standard input", options, model)
+    } else {
+        let file = text::input::open(path).usage_at(path)?;
+        formats::read_for_model(file, &path.display().to_string(), options, model)
+    };
+    reading.map_err(Failure::usage)
 }
 
 /// A file to write, compressed if its name ends in `.zst`; or standard output where it is called `-`.

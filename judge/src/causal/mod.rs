@@ -21,7 +21,7 @@
 mod clocks;
 mod links;
 
-use crate::findings::registers::is_on_registers;
+use crate::findings::registers::is_fully_observed;
 use crate::findings::{Case, Findings, examine, who};
 use crate::graph;
 use crate::history::Operation;
@@ -49,7 +49,7 @@ impl Checker for Causal {
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        is_on_registers(op, ret)
+        is_fully_observed(op, ret)
     }
 
     fn compares_processes_in_time(&self) -> bool {

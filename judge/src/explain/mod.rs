@@ -33,6 +33,7 @@ pub use explanation::{
     Anomaly, Core, CycleStep, Ending, Explanation, FaultSpan, LongestOrder, Shown, Taken, Witness,
 };
 
+use crate::history::elements;
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Validity};
 use serde_json::{Value as Json, json};
@@ -95,6 +96,7 @@ pub fn explain_all_within(
             ),
             told => verdict.details.insert(DETAIL.to_owned(), told),
         };
+        elements::restore(verdict);
     }
 }
 

@@ -1,5 +1,6 @@
 //! What an operation read from registers and wrote to them, whether alone or in a transaction.
 
+use super::{Case, Findings, who};
 use crate::history::{Operation, Seen};
 use crate::{Key, Mop, Op, Ret, Value};
 
@@ -31,15 +32,14 @@ pub(crate) fn observed<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, &'a Value
     }
 }
 
-/// Whether an operation does nothing besides reading registers and setting them: [`observed`] and
-/// [`written`] tell all of it.
-pub(crate) fn is_on_registers(op: &Op, ret: Option<&Ret>) -> bool {
+/// Returns whether [`observed`] and [`written`] tell all of an operation. It must only read and set registers, and the reads that
+/// `observed` omits must return what the transaction itself last read or wrote.
+#[inline]
+pub(crate) fn is_fully_observed(op: &Op, ret: Option<&Ret>) -> bool {
     match op {
-        Op::Read { .. }
-        | Op::Write { .. }
-        | Op::Cas { .. }
-        | Op::Delete { .. }
-        | Op::ReadAll { .. } => true,
+        Op::Read { .. } | Op::Write { .. } | Op::Cas { .. } | Op::Delete { .. } => true,
+        // An empty map does not say which registers were read.
+        Op::ReadAll { keys } => !keys.is_empty(),
         Op::Txn { ops } => {
             let seen: &[Seen] = match ret {
                 Some(Ret::Txn(seen)) => seen,
@@ -47,7 +47,50 @@ pub(crate) fn is_on_registers(op: &Op, ret: Option<&Ret>) -> bool {
             };
             !ops.iter().any(|op| matches!(op, Mop::Append { .. }))
                 && !seen.iter().any(|seen| matches!(seen, Seen::List(_)))
+                && is_internally_consistent(ops, seen)
         }
+        _ => false,
+    }
+}
+
+fn is_internally_consistent(ops: &[Mop], seen: &[Seen]) -> bool {
+    let held = |at: usize| match (&ops[at], &seen[at]) {
+        (Mop::Write { value, .. }, _) | (_, Seen::Value(value)) => Some(value),
+        _ => None,
+    };
+    (1..seen.len().min(ops.len())).all(|at| {
+        let Mop::Read { key } = &ops[at] else {
+            return true;
+        };
+        let earlier = ops[..at].iter().rposition(|step| step.key() == key);
+        earlier.is_none_or(|earlier| held(earlier) == held(at))
+    })
+}
+
+/// Reports a read of a register that is written once, if `writer` did not write the value.
+pub(crate) fn check_written(
+    read: &Operation<'_>,
+    (key, value): (&Key, &Value),
+    writer: Option<&Operation<'_>>,
+    findings: &mut Findings,
+) {
+    if *value != Value::Nil && !writer.is_some_and(|writer| writes(writer.op(), key, value)) {
+        findings.add("unexpected", || {
+            let text = format!(
+                "{} read {value} in key {key}, which nobody wrote successfully",
+                who(read)
+            );
+            Case::new(text, writer.into_iter().chain([read]))
+        });
+    }
+}
+
+fn writes(op: &Op, key: &Key, value: &Value) -> bool {
+    match op {
+        Op::Write { value: written, .. } | Op::Cas { to: written, .. } => written == value,
+        Op::Txn { ops } => ops
+            .iter()
+            .any(|step| matches!(step, Mop::Write { key: k, value: v } if k == key && v == value)),
         _ => false,
     }
 }

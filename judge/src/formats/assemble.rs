@@ -5,17 +5,22 @@
 //! or set, or several accounts. So an invocation may be changed by its completion. Until then it stands as
 //! the read of a single value. What was written may also be known with the answer only, as where the client chose it.
 
+use super::accounts::{self, MapRead};
 use super::datum::Datum;
+use super::expected::{Expected, Shape};
 use super::line::{Line, Misfit, Who, unknown_kind};
-use super::operations::{self, is_steps, keyed, needs_value, operation, result};
+use super::locks::Owners;
+use super::operations::{self, Context, is_steps, keyed, needs_value};
+use super::pairs::{Family, Pairs};
+use super::reads::{NilPolicy, Shapes};
 use super::times::Times;
-use super::{Format, NilReads, ReadError, Reading, reads};
+use super::{Format, ReadError, Reading};
 use crate::findings::registers::written;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::history::structure::{ByProcess, StructureError, on_key};
 use crate::history::unread::{self, Unread};
-use crate::history::{Header, NemesisEvent};
-use crate::{Event, History, Op, Phase, ProcessId, Reason, Ret, Value};
+use crate::history::{Header, NemesisEvent, elements};
+use crate::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 use std::sync::mpsc::SyncSender;
 
 /// Between events of a file that tells no time, so that pictures have a width.
@@ -26,7 +31,12 @@ const SUCCESSORS: u64 = 1_000_000;
 
 pub struct Assembler {
     history: History,
-    kinds: reads::Kinds,
+    shapes: Shapes,
+    /// The caller named a model, which takes precedence over the header's.
+    has_model: bool,
+    pairs: Pairs,
+    map_reads: Vec<MapRead>,
+    owners: Owners,
     /// The file is JSON, as our own: a completion repeats what was invoked, locks have owners, and an event without a
     /// time has that of the one before.
     exact: bool,
@@ -49,17 +59,24 @@ pub struct Outlet {
     /// Bytes of events that may wait for a completion.
     pub memory: usize,
     pub format: Format,
-    pub nil_reads: NilReads,
+    pub nil_reads: NilPolicy,
 }
 
 /// A stream is handed on in parts of about so many events.
 const PART: usize = 512;
+
+/// A stream holds back up to so many events until it is clear whether pairs are values.
+const MAX_AMBIGUOUS_EVENTS: usize = 64 * PART;
 
 /// A process of the file.
 struct Client {
     /// What it is called here.
     name: ProcessId,
     open: Option<Open>,
+    /// The independent key of its open operation, if the value stands as `[key value]`.
+    independent_key: Option<Key>,
+    /// The argument of its open `acquire`, which a completion may repeat.
+    lock_argument: Option<Value>,
     /// Its last operation has an unknown outcome.
     crashed: bool,
 }
@@ -70,15 +87,22 @@ struct Open {
     /// The place of the invocation among the events.
     event: usize,
     index: u64,
-    /// Values stand as `[key value]`.
-    keyed: bool,
+    /// The invocation named no key, and had no argument.
+    is_bare: bool,
 }
 
 impl Assembler {
-    pub fn new(format: Format) -> Self {
+    /// `expected` comes from the model that the caller names.
+    pub fn new(format: Format, expected: Option<Shape>) -> Self {
+        let mut shapes = Shapes::default();
+        shapes.expected = expected.unwrap_or_default();
         Self {
             history: History::default(),
-            kinds: reads::Kinds::default(),
+            shapes,
+            has_model: expected.is_some(),
+            pairs: Pairs::default(),
+            map_reads: Vec::new(),
+            owners: Owners::default(),
             exact: format == Format::Jsonl,
             clients: ByProcess::default(),
             next_index: 0,
@@ -95,10 +119,20 @@ impl Assembler {
     /// The history, and what of it was not understood.
     pub fn finish(mut self, truncated: bool) -> (History, Vec<String>) {
         self.history.truncated = truncated;
-        if self.sent == 0 {
-            reads::settle(&mut self.history, self.kinds);
-        }
         let mut notes = self.unread.notes();
+        self.pairs.settle(&mut self.history.events, self.sent);
+        if self.sent == 0 {
+            self.shapes.settle(&mut self.history);
+            let absent = match self.shapes.expected {
+                Shape::Accounts => Some(Value::Nil),
+                Shape::Bank => Some(Value::Int(0)),
+                _ => self.shapes.has_transfers.then_some(Value::Int(0)),
+            };
+            if let Some(absent) = absent {
+                accounts::complete(&mut self.history, &self.map_reads, &absent);
+            }
+            notes.extend(self.owners.settle(&mut self.history));
+        }
         notes.extend(self.times.note());
         (self.history, notes)
     }
@@ -126,6 +160,9 @@ impl Assembler {
             return Err(Misfit::new("version", problem));
         }
         self.history.sessions_only = header.is_of_sessions();
+        if !self.has_model {
+            self.shapes.expected = Expected::new(&header.model).shape;
+        }
         self.history.header = Some(header);
         self.unread.fields(unknown, number);
         Ok(())
@@ -153,6 +190,12 @@ impl Assembler {
         self.unread.fields(&line.unknown, number);
         self.next_index = index;
         let Who::Process(process) = line.who else {
+            // A client's results must not pass for faults.
+            if line.who == Who::Named && line.kind == "ok" && operations::name(line.f).is_ok() {
+                let problem =
+                    "this is a client's operation, but its process has a name; expected a number";
+                return Err(Misfit::new("process", problem));
+            }
             self.next_index += 1;
             self.history.nemesis.push(NemesisEvent {
                 index,
@@ -202,9 +245,10 @@ impl Assembler {
             );
             return Err(Misfit::new("process", problem));
         }
-        if count == 0 {
+        if count == 0 || (self.pairs.is_waiting() && count < MAX_AMBIGUOUS_EVENTS) {
             return Ok(());
         }
+        self.pairs.settle(&mut events[..count], self.sent);
         let mut rest = Vec::with_capacity(events.len() - count + PART);
         rest.extend(events.drain(count..));
         let mut history = History {
@@ -215,9 +259,7 @@ impl Assembler {
         };
         self.is_open.drain(..count);
         self.sent += count;
-        if outlet.nil_reads == NilReads::Unknown {
-            reads::leave_out_nil(&mut history);
-        }
+        outlet.nil_reads.apply(&mut history);
         let part = Reading {
             history,
             format: outlet.format,
@@ -252,34 +294,101 @@ impl Assembler {
             _ => self.successor(),
         };
         let value = line.value.unwrap_or(Datum::Nil);
-        let pair = match line.key {
-            None if !is_steps(value) => keyed(f, value),
-            _ => None,
-        };
-        let (key, value) = match pair {
-            Some([key, value]) => (operations::key(key)?, value),
-            None => (line.key.map_or(Ok(SINGLE_KEY), operations::key)?, value),
-        };
-        // Some workloads call their transactions by what these do.
-        let means = match f {
-            "read" | "write" if is_steps(value) => "txn",
-            f => f,
-        };
-        let op = operation(means, key, value, self.exact)?;
+        let (op, independent_key) = self.invocation(f, line.key, value)?;
+        self.shapes.invoked(&op);
+        self.shapes.has_broadcasts |= f == "add" && line.f.word() == Some("broadcast");
+        let is_lock = matches!(op, Op::Acquire { .. }) && !self.exact;
+        let lock_argument =
+            (is_lock && !matches!(value, Datum::Int(_) | Datum::Map(_))).then(|| value.to_value());
         let open = Open {
             f,
             index: self.next_index,
             event: self.push(name, Phase::Invoke, op),
-            keyed: pair.is_some(),
+            is_bare: line.key.is_none() && matches!(value, Datum::Nil),
         };
         self.is_open[open.event - self.sent] = true;
         let client = Client {
             name,
             open: Some(open),
+            independent_key,
+            lock_argument,
             crashed: false,
         };
         self.clients.insert(process, client);
         Ok(())
+    }
+
+    fn context<'a>(&'a self, scope: Option<&'a Key>) -> Context<'a> {
+        Context {
+            exact: self.exact,
+            is_strict: false,
+            scope,
+            shapes: &self.shapes,
+        }
+    }
+
+    /// Returns the operation of an invocation, and its independent key if it has one.
+    #[inline]
+    fn invocation(
+        &mut self,
+        f: &'static str,
+        key: Option<Datum<'_>>,
+        value: Datum<'_>,
+    ) -> Result<(Op, Option<Key>), Misfit> {
+        let pair = match key {
+            None if !is_steps(value) => keyed(f, value),
+            _ => None,
+        };
+        let Some([key, argument]) = pair else {
+            let key = key.map_or(Ok(SINGLE_KEY), operations::key)?;
+            return Ok((self.operation(f, key, value, None)?, None));
+        };
+        if let Some(family) = Family::of_observer(f) {
+            self.pairs.saw_keyed_observer(family);
+        }
+        let keyed = operations::key(key).and_then(|key| {
+            let op = self.operation(f, key.clone(), argument, Some(&key))?;
+            Ok((op, Some(key)))
+        });
+        let is_ambiguous =
+            |family: &Family| self.pairs.is_ambiguous(*family) && !is_steps(argument);
+        if let Some(family) = Family::of_writer(f).filter(is_ambiguous)
+            && let Ok(whole) = self.operation(f, SINGLE_KEY, value, None)
+        {
+            if keyed.is_err() {
+                return Ok((whole, None));
+            }
+            self.pairs.add(family, self.next_position(), whole);
+        }
+        keyed
+    }
+
+    #[inline]
+    fn operation(
+        &self,
+        f: &'static str,
+        key: Key,
+        value: Datum<'_>,
+        scope: Option<&Key>,
+    ) -> Result<Op, Misfit> {
+        // Some workloads call their transactions by what these do.
+        let f = match f {
+            "read" | "write" if is_steps(value) => "txn",
+            f => f,
+        };
+        let op = self.context(scope).operation(f, key, value);
+        // A stream cannot wait for the end of the history to learn which objects are lists.
+        if self.outlet.is_none() || self.shapes.expected != Shape::List {
+            return op;
+        }
+        Ok(match op? {
+            Op::Read { key } => Op::List { key },
+            Op::Concat { key, suffix } => Op::Append {
+                key,
+                value: elements::intern(Value::Text(suffix)),
+            },
+            op => op,
+        })
     }
 
     fn complete(
@@ -300,6 +409,8 @@ impl Assembler {
             return Err(structure(StructureError::NotInvoked { process, f }));
         };
         let name = client.name;
+        let independent_key = client.independent_key.take();
+        let lock_argument = client.lock_argument.take();
         self.is_open[open.event - self.sent] = false;
         if line.kind == "info" {
             client.crashed = true;
@@ -330,39 +441,112 @@ impl Assembler {
             })
         };
         let op = invocation.op.clone();
+        if matches!(op, Op::Acquire { .. } | Op::Release { .. }) && self.outlet.is_none() {
+            let result = value.exactly().map_or(value, |[_, result]| result);
+            self.owners.record(name, open.event, result);
+        }
+        if open.is_bare && !matches!(value, Datum::Map(_)) && line.kind == "ok" {
+            self.observed_without_key(f);
+        }
         let (op, phase) = match line.kind {
             "fail" => (op, Phase::Fail(reason())),
-            _ if f == "drain" => return self.drained(name, open, line.kind, value),
+            _ if f == "drain" => {
+                return self.drained(name, open, independent_key.is_some(), line.kind, value);
+            }
             "info" => (op, Phase::Info(reason())),
             _ if f == "insert" => (op, Phase::Ok(Ret::Done)),
-            _ => self.answered(process, open, op, value)?,
+            _ if lock_argument.is_some_and(|argument| argument == value.to_value()) => {
+                (op, Phase::Ok(Ret::Done))
+            }
+            _ => self.answered(process, open, independent_key.as_ref(), op, value)?,
         };
+        if independent_key.is_some() {
+            self.complete_pair(open, &phase, value);
+        }
         self.push(name, phase, op);
         Ok(())
     }
 
+    /// Notes that an operation without a key or an argument succeeded.
+    fn observed_without_key(&mut self, f: &str) {
+        let has_one_object = !matches!(
+            self.shapes.expected,
+            Shape::Registers | Shape::Accounts | Shape::Bank
+        );
+        let family = Family::of_observer(f)
+            .filter(|family| has_one_object || matches!(family, Family::Queues));
+        if family.is_some_and(|family| self.pairs.saw_keyless_observer(family)) {
+            self.shapes.hold_collections.insert(SINGLE_KEY);
+        }
+    }
+
+    /// Records the other reading of the next event, a completion, if its invocation's pair may be a value.
+    fn complete_pair(&mut self, open: Open, phase: &Phase, value: Datum<'_>) {
+        let Some(family) = Family::of_writer(open.f) else {
+            return;
+        };
+        let completed = match phase {
+            Phase::Ok(_) if self.pairs.is_ambiguous(family) && value.exactly::<2>().is_some() => {
+                self.operation(open.f, SINGLE_KEY, value, None).ok()
+            }
+            _ => None,
+        };
+        let position = self.next_position();
+        if let Some(invoked) = self.pairs.get_mut(family, open.event) {
+            if let Some(completed) = completed {
+                *invoked = completed;
+            }
+            let op = invoked.clone();
+            self.pairs.add(family, position, op);
+        }
+    }
+
     /// The operation as its answer tells it, and how it ended. The invocation is made the same.
+    #[inline]
     fn answered(
         &mut self,
         process: ProcessId,
         open: Open,
+        scope: Option<&Key>,
         op: Op,
         value: Datum<'_>,
     ) -> Result<(Op, Phase), Misfit> {
-        let pair = if open.keyed { value.exactly() } else { None };
-        let value = match pair {
-            Some([on, value]) if op.key() == Some(&operations::key(on)?) => value,
-            _ if open.keyed && (!op.gives_nothing() || keyed(open.f, value).is_some()) => {
-                let what = "[key, value], as in its invocation";
-                return Err(Misfit::expected("value", what, value));
-            }
-            _ => value,
+        let value = match scope {
+            None => value,
+            Some(key) => match value.exactly() {
+                Some([on, value]) if *key == operations::key(on)? => value,
+                _ if !op.gives_nothing() || keyed(open.f, value).is_some() => {
+                    let what = format!("[{key} ...], with the key of its invocation");
+                    return Err(Misfit::expected("value", &what, value));
+                }
+                _ => value,
+            },
         };
-        let (op, ret) = result(op, value, self.exact)?;
+        let context = self.context(scope);
+        // A number that was read from a key is the balance of one account; anything else answers a read of the whole bank.
+        let is_whole_bank = self.shapes.expected == Shape::Bank
+            && matches!(op, Op::Read { .. })
+            && (open.is_bare || (scope.is_some() && !matches!(value, Datum::Int(_))));
+        let (op, ret) = if is_whole_bank {
+            context.all_registers(value)
+        } else {
+            context.result(op, value)?
+        };
+        if let Ret::Txn(seen) = &ret {
+            self.shapes.committed(seen);
+        }
+        let completed_at = self.next_position();
         let invoked = &mut self.history.events[open.event - self.sent].op;
         if *invoked != op {
             if let Op::Read { key } = invoked {
-                self.kinds.insert(key.clone(), op.clone());
+                self.shapes.reads.insert(key.clone(), op.clone());
+                if matches!(op, Op::ReadAll { .. }) && self.outlet.is_none() {
+                    self.map_reads.push(MapRead {
+                        invoked_at: open.event,
+                        completed_at,
+                        scope: scope.cloned(),
+                    });
+                }
             } else if self.exact && (self.history.header.is_some() || !writes_nil(invoked)) {
                 let (process, f) = (process.0, open.f);
                 let problem = format!(
@@ -371,6 +555,7 @@ impl Assembler {
                 return Err(Misfit::new("value", problem));
             }
             invoked.clone_from(&op);
+            self.shapes.invoked(&op);
         }
         Ok((op, Phase::Ok(ret)))
     }
@@ -381,6 +566,7 @@ impl Assembler {
         &mut self,
         name: ProcessId,
         open: Open,
+        is_keyed: bool,
         kind: &str,
         value: Datum<'_>,
     ) -> Result<(), Misfit> {
@@ -391,22 +577,34 @@ impl Assembler {
             ));
         }
         let values = match value.exactly() {
-            Some([_, values]) if open.keyed => values,
+            Some([_, values]) if is_keyed => values,
             _ => value,
         };
-        let Datum::List(values) = values else {
-            return Err(Misfit::expected("value", "the drained values", value));
+        // Nil would stand for an empty queue.
+        let element = |item: Datum<'_>| match item {
+            Datum::Nil => item.to_malformed(),
+            _ => item.to_value(),
+        };
+        let values = match values {
+            Datum::List(items) | Datum::Set(items) => items.map(element).collect(),
+            Datum::Nil => Vec::new(),
+            other => vec![other.to_malformed()],
         };
         let op = self.history.events[open.event - self.sent].op.clone();
         let mut taker = None;
         for drained in values {
             let taker = *taker.get_or_insert_with(|| self.successor());
             self.push(taker, Phase::Invoke, op.clone());
-            let taken = Phase::Ok(Ret::Value(operations::value(drained)?));
+            let taken = Phase::Ok(Ret::Value(drained));
             self.push(taker, taken, op.clone());
         }
         self.push(name, Phase::Ok(Ret::Value(Value::Nil)), op);
         Ok(())
+    }
+
+    /// Returns the position that the next event will have.
+    fn next_position(&self) -> usize {
+        self.sent + self.history.events.len()
     }
 
     fn push(&mut self, process: ProcessId, phase: Phase, op: Op) -> usize {

@@ -3,10 +3,12 @@
 //! The values of an event lie one behind the other on a [`Tape`], lists and maps before what they hold: so a line takes
 //! no memory of its own, however many lists are in it.
 
+mod canonical;
 mod edn;
 mod json;
 mod json_event;
 
+pub use canonical::malformed;
 use std::fmt::{self, Write};
 
 /// Deeper nesting is an error: no history needs it.

@@ -1,6 +1,7 @@
 //! Judges files without holding their [`History`]: events as they come, and sessions from their table.
 
 use super::{Format, Options, ReadError, read_in_parts, sessions, sessions_note};
+use crate::history::{IGNORED_NIL_READ, elements};
 use crate::stats::{self, Counts};
 use crate::transactions::CommitOrder;
 use crate::{Budget, Checker, Event, History, Phase, UnknownModel, Verdict, Watch, checkers_for};
@@ -77,6 +78,7 @@ pub fn check_sessions(
     let stats = stats::verdict(
         &[("txn", Counts { ok, fail, info: 0 })].into(),
         errors.into_iter().collect(),
+        false,
     );
     Some(Judged {
         model: model.to_owned(),
@@ -109,8 +111,17 @@ pub fn check_stream(
     let (sender, parts) = mpsc::sync_channel(AHEAD);
     let name = file.to_owned();
     // Nobody waits for it after a violation: the input may never end.
-    let reader =
-        std::thread::spawn(move || read_in_parts(input, &name, options, budget.memory / 2, sender));
+    let model = model.map(str::to_owned);
+    let reader = std::thread::spawn(move || {
+        read_in_parts(
+            input,
+            &name,
+            options,
+            model.as_deref(),
+            budget.memory / 2,
+            sender,
+        )
+    });
     let mut judged = Judged {
         model: String::new(),
         format: Format::Jsonl,
@@ -168,6 +179,7 @@ struct Stream {
     checkers: Vec<Box<dyn Checker>>,
     watches: Vec<(String, Box<dyn Watch>)>,
     counts: Vec<(&'static str, Counts)>,
+    has_ignored_nil_reads: bool,
     /// Tells of the first operation that no checker looks at. What follows it can't be judged.
     stranger: Option<String>,
 }
@@ -186,6 +198,7 @@ impl Stream {
             watches: watches.collect::<Result<_, _>>()?,
             checkers,
             counts: Vec::new(),
+            has_ignored_nil_reads: false,
             stranger: None,
         })
     }
@@ -215,7 +228,8 @@ impl Stream {
                 (*ok, *info) = (*ok + 1, info.saturating_sub(1));
                 !looked_at(Some(ret))
             }
-            Phase::Fail(_) => {
+            Phase::Fail(reason) => {
+                self.has_ignored_nil_reads |= *reason.0 == *IGNORED_NIL_READ;
                 (*fail, *info) = (*fail + 1, info.saturating_sub(1));
                 false
             }
@@ -237,7 +251,11 @@ impl Stream {
     }
 
     fn finish(self, is_early: bool) -> BTreeMap<String, Verdict> {
-        let stats = stats::verdict(&self.counts.into_iter().collect(), BTreeMap::new());
+        let stats = stats::verdict(
+            &self.counts.into_iter().collect(),
+            BTreeMap::new(),
+            self.has_ignored_nil_reads,
+        );
         let why = self
             .stranger
             .as_deref()
@@ -252,8 +270,16 @@ impl Stream {
                 verdict if self.stranger.is_some() && verdict.valid == crate::Validity::Unknown => {
                     (name, Verdict::unknown(why))
                 }
+                verdict
+                    if self.has_ignored_nil_reads
+                        && verdict.reason == stats::nothing_succeeded(false).reason =>
+                {
+                    (name, stats::nothing_succeeded(true))
+                }
                 verdict => (name, verdict),
             });
-        verdicts.chain([("stats".to_owned(), stats)]).collect()
+        let mut verdicts: BTreeMap<_, _> = verdicts.chain([("stats".to_owned(), stats)]).collect();
+        verdicts.values_mut().for_each(elements::restore);
+        verdicts
     }
 }

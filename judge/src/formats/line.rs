@@ -33,8 +33,19 @@ pub struct Line<'t> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
     Process(u64),
-    /// Whoever is no client.
     Nemesis,
+    /// A process with another name. Its events count as those of a nemesis.
+    Named,
+}
+
+impl Who {
+    pub fn from_name(name: &str) -> Self {
+        if name.contains("nemesis") {
+            Who::Nemesis
+        } else {
+            Who::Named
+        }
+    }
 }
 
 /// What is wrong with a field of an event.
@@ -124,7 +135,7 @@ impl<'t> Line<'t> {
             Datum::Text("nemesis") => Who::Nemesis,
             process => match (count(process), process) {
                 (Some(number), _) => Who::Process(number),
-                (None, Datum::Word(_)) => Who::Nemesis,
+                (None, Datum::Word(name)) => Who::from_name(name),
                 _ => {
                     let what = "a number or \"nemesis\"";
                     return Err(Misfit::expected("process", what, process));
@@ -132,14 +143,14 @@ impl<'t> Line<'t> {
             },
         };
         let kind = match given(kind) {
-            None if who == Who::Nemesis => Datum::Word("info"),
+            None if !matches!(who, Who::Process(_)) => Datum::Word("info"),
             kind => kind.ok_or_else(|| missing("type"))?,
         };
         let kind = kind.word().ok_or_else(|| unknown_kind(&kind.to_string()))?;
         let f = given(f);
         let is_list = matches!(value, Some(Datum::List(_)));
         // Without a name it is a transaction, unless that stands elsewhere.
-        if f.is_none() && who != Who::Nemesis {
+        if f.is_none() && matches!(who, Who::Process(_)) {
             let speaks = matches!(kind, "invoke" | "ok");
             if unread::meant("f", &unknown).is_some() || (speaks && !is_list) {
                 return Err(missing("f"));
@@ -176,7 +187,7 @@ pub fn unknown_kind(kind: &str) -> Misfit {
 fn count(datum: Datum<'_>) -> Option<u64> {
     match datum {
         Datum::Int(number) => u64::try_from(number).ok(),
-        Datum::Word(digits) => digits.parse().ok(),
+        Datum::Word(digits) => digits.strip_suffix('N').unwrap_or(digits).parse().ok(),
         _ => None,
     }
 }

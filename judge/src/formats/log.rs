@@ -14,7 +14,11 @@ use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
 use super::line::{Line, Who};
 use super::source::{Next, ReadError, Source};
+use shakedown_text::shown;
 use std::io::BufRead;
+
+/// Maximum length of a value that an error quotes.
+const MAX_QUOTED_CHARS: usize = 60;
 
 /// Who tells of operations.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
@@ -55,8 +59,17 @@ fn is_bare(line: &str) -> bool {
 
 const EXAMPLE: &str = "jepsen.util: 0 :invoke :write 4";
 
+/// Returns whether a text begins with a line that only a log or `history.txt` can have, whatever the file is called.
+pub fn begins_like_log(beginning: &str) -> bool {
+    match beginning.as_bytes() {
+        [b'[', next, ..] if next.is_ascii_alphanumeric() => is_log(beginning),
+        [b'{' | b'[' | b'(' | b'#' | b';', ..] => false,
+        _ => is_log(beginning),
+    }
+}
+
 /// Whether a text begins like the log of a Jepsen run. Its first operation may come much later.
-pub fn is_log(beginning: &str) -> bool {
+fn is_log(beginning: &str) -> bool {
     is_bare(beginning)
         || beginning.lines().any(|line| {
             behind_mark(line).is_some() || (line.contains("INFO") && line.contains(" jepsen."))
@@ -145,25 +158,28 @@ fn line<'t>(
     let (f, rest) = word(rest);
     let who = match process.parse() {
         Ok(number) => Who::Process(number),
-        Err(_) if process.starts_with(':') => Who::Nemesis,
+        Err(_) if process.starts_with(':') => Who::from_name(process),
         Err(_) => return Ok(None),
     };
     if !f.starts_with(':') {
         let offset = text.len() - rest.len() - f.len();
         return Err((offset, "an event without an operation".to_owned()));
     }
-    let wrong = || {
+    let wrong = |problem: &str| {
+        let value = shown::short(rest.trim(), MAX_QUOTED_CHARS);
         (
             text.len() - rest.len(),
-            format!("{:?} is no value", rest.trim()),
+            format!("{value:?} is not a value: {problem}"),
         )
     };
-    let length = tape.scan(rest).map_err(|_| wrong())?;
+    let length = tape.scan(rest).map_err(|error| wrong(&error.problem))?;
     let more = rest[length..].trim();
     // Behind the value of a completion there may be what went wrong: data, or words of a server.
     let is_datum = tape.scan(more).is_ok_and(|length| length == more.len());
     let mut values = tape.values();
-    let value = values.next().ok_or_else(wrong)?;
+    let value = values
+        .next()
+        .ok_or_else(|| wrong("an operation needs one, if only nil"))?;
     let error = match is_datum {
         true => values.next(),
         false => Some(Datum::Text(more)),

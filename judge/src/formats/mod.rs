@@ -10,7 +10,10 @@
 //! | `operations` | what `f` and `value` mean |
 //! | `assemble` | pairs invocations with completions |
 //! | `times` | whether the order of the lines can be that in time |
-//! | `reads` | what a read without an answer was meant to read |
+//! | `expected` | what the model expects a `read` to return |
+//! | `reads` | which objects are registers, and which are lists or sets |
+//! | `pairs` | whether `[0 1]` is a key with a value, or a value |
+//! | `accounts`, `locks` | the reads of a bank, and lock results that are maps |
 //! | `direct` | from the file to the verdict, without holding the history |
 //! | `events`, `log`, `sessions` | the formats: events as maps, logs of Jepsen's runs, transactions of sessions |
 //!
@@ -18,13 +21,17 @@
 //! is read up to there, and [`History::truncated`] says so. No reader recurses deeper than a bound, and none
 //! keeps more than one event besides the history.
 
+mod accounts;
 mod assemble;
 mod datum;
 mod direct;
 mod events;
+mod expected;
 mod line;
+mod locks;
 mod log;
 mod operations;
+mod pairs;
 mod reads;
 pub(crate) mod sessions;
 mod source;
@@ -39,7 +46,10 @@ use crate::{History, Op, Ret};
 use assemble::{Assembler, Outlet};
 use datum::{Datum, Notation, Tape};
 pub use direct::{Judged, StreamError, check_sessions, check_stream};
+use expected::{Expected, Shape};
 use line::Misfit;
+use operations::Context;
+use reads::{NilPolicy, Shapes};
 use shakedown_text::input::{self, Text};
 pub use source::{LINE_BYTES_MAX, ReadError};
 use std::io::{self, BufRead, Read};
@@ -80,7 +90,7 @@ pub enum NilReads {
 pub struct Options {
     /// Default: what the file's name and beginning look like.
     pub format: Option<Format>,
-    /// Default: unknown in Jepsen's EDN, seen in all others.
+    /// Default: unknown in Jepsen's EDN unless the [model](read_for_model) gives nil a meaning; seen in all other formats.
     pub nil_reads: Option<NilReads>,
     /// Bytes of text, uncompressed, that are read at the most: a history takes about as much memory.
     pub text_max: Option<u64>,
@@ -137,7 +147,20 @@ pub fn read_path(path: impl AsRef<Path>, options: Options) -> Result<Reading, Re
 /// Reads a history from anywhere, in any encoding and compressed or not; `file` names it in errors, and its end may
 /// tell its format.
 pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading, ReadError> {
-    read_into(input, file, options, None)
+    read_into(input, file, options, None, None)
+}
+
+/// Like [`read`], for a history that will be checked against `model`; the default is the model in the file's header.
+///
+/// The model decides what the file leaves open: whether reads that all returned nil are of a register or of a set, and whether a
+/// result of an unexpected shape is the server's wrong answer. Prefer this function whenever the model is known.
+pub fn read_for_model(
+    input: impl BufRead,
+    file: &str,
+    options: Options,
+    model: Option<&str>,
+) -> Result<Reading, ReadError> {
+    read_into(input, file, options, model, None)
 }
 
 /// Sends a history part by part, holding at most so many bytes of it. The last part has the notes.
@@ -145,10 +168,11 @@ fn read_in_parts(
     input: impl BufRead,
     file: &str,
     options: Options,
+    model: Option<&str>,
     memory: usize,
     parts: SyncSender<Reading>,
 ) -> Result<(), ReadError> {
-    let last = read_into(input, file, options, Some((parts.clone(), memory)))?;
+    let last = read_into(input, file, options, model, Some((parts.clone(), memory)))?;
     // The verdict may be there already.
     let _ = parts.send(last);
     Ok(())
@@ -158,6 +182,7 @@ fn read_into(
     input: impl BufRead,
     file: &str,
     options: Options,
+    model: Option<&str>,
     parts: Option<(SyncSender<Reading>, usize)>,
 ) -> Result<Reading, ReadError> {
     let at = |source: io::Error| ReadError::Io {
@@ -170,11 +195,14 @@ fn read_into(
         .format
         .unwrap_or_else(|| Format::recognize(file, text.beginning()));
     let mut text = text.take(options.text_max.unwrap_or(u64::MAX));
-    let nil_reads = options.nil_reads.unwrap_or(match format {
-        Format::JepsenEdn => NilReads::Unknown,
-        _ => NilReads::Seen,
-    });
-    let mut assembler = Assembler::new(format);
+    let expected = Expected::new(model.unwrap_or_default());
+    let nil_reads = match (options.nil_reads, format) {
+        (Some(NilReads::Unknown), _) => NilPolicy::Ignore,
+        (None, Format::JepsenEdn) if !expected.uses_nil => NilPolicy::Ignore,
+        (None, Format::JepsenEdn) if expected.shape == Shape::Counter => NilPolicy::Zero,
+        _ => NilPolicy::Keep,
+    };
+    let mut assembler = Assembler::new(format, model.map(|_| expected.shape));
     assembler.outlet = parts.map(|(parts, memory)| Outlet {
         parts,
         memory,
@@ -219,9 +247,7 @@ fn read_into(
         true => vec!["the file is empty".to_owned()],
         false => notes(format, &history),
     };
-    if nil_reads == NilReads::Unknown {
-        notes.extend(reads::leave_out_nil(&mut history));
-    }
+    notes.extend(nil_reads.apply(&mut history));
     notes.extend(unread);
     Ok(Reading {
         history,
@@ -273,10 +299,10 @@ impl Format {
             [b'r' | b'w', b'(', ..] => Format::Plume,
             [b'r' | b'w', b' ', ..] => Format::Awdit,
             [b'{', b':', ..] => Format::JepsenEdn,
+            _ if log::begins_like_log(start) => Format::PorcupineLog,
             _ if name.ends_with(".jsonl") => Format::Jsonl,
             [b'{' | b'[' | b'(' | b'#' | b';', ..] => Format::JepsenEdn,
             _ if name.ends_with(".edn") => Format::JepsenEdn,
-            _ if log::is_log(&head) => Format::PorcupineLog,
             _ => Format::Jsonl,
         }
     }
@@ -301,7 +327,13 @@ pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String
     tape.scan(&value.to_string())
         .map_err(|wrong| wrong.problem)?;
     let value = tape.values().next().unwrap_or(Datum::Nil);
-    match operations::result(op.clone(), value, true) {
+    let context = Context {
+        exact: true,
+        is_strict: true,
+        scope: None,
+        shapes: &Shapes::default(),
+    };
+    match context.result(op.clone(), value) {
         Ok((same, ret)) if same == *op => Ok(ret),
         Ok(_) => Err(Misfit::expected("value", operations::VALUE, value).problem),
         Err(misfit) => Err(misfit.problem),
@@ -313,7 +345,7 @@ pub(crate) fn read_part(
     input: impl BufRead,
     file: &str,
 ) -> (History, Vec<String>, Option<ReadError>) {
-    let mut assembler = Assembler::new(Format::Jsonl);
+    let mut assembler = Assembler::new(Format::Jsonl, None);
     let read = events::read(input, file, Notation::Json, false, &mut assembler);
     let (history, notes) = assembler.finish(matches!(read, Ok(true)));
     (history, notes, read.err())

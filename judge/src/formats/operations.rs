@@ -1,9 +1,15 @@
 //! What `f` and `value` of an event mean, in every format: operations, their values and what they returned.
 
-use super::datum::Datum;
+use super::datum::{Datum, Items};
+use super::expected::Shape;
 use super::line::Misfit;
+use super::locks;
+use super::reads::Shapes;
+use crate::history::data::{DATA_PREFIX, canonical_number};
+use crate::history::elements;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::{Key, Mop, Op, Ret, Seen, Value};
+use rustc_hash::FxHashMap;
 use std::mem::discriminant;
 use std::sync::Arc;
 
@@ -96,8 +102,9 @@ pub fn needs_value(kind: &str, f: &str) -> bool {
 pub fn keyed<'t>(f: &str, value: Datum<'t>) -> Option<[Datum<'t>; 2]> {
     let pair = value.exactly()?;
     let is_keyed = match f {
-        "txn" | "read-all" => false,
-        "cas" | "insert" => matches!(pair[1], Datum::List(_)),
+        "txn" => !matches!(pair[0], Datum::List(_)) && matches!(pair[1], Datum::List(_)),
+        "read-all" => false,
+        "cas" => matches!(pair[1], Datum::List(_)),
         _ => true,
     };
     is_keyed.then_some(pair)
@@ -109,239 +116,400 @@ pub fn is_steps(value: Datum<'_>) -> bool {
         return false;
     };
     let is_step = |step: Datum<'_>| {
-        step.exactly()
-            .is_some_and(|[f, _, _]| matches!(f.word(), Some("r" | "w" | "append")))
+        step.exactly().is_some_and(|[f, _, _]| {
+            matches!(f.word(), Some("r" | "read" | "w" | "write" | "append"))
+        })
     };
     steps.next().is_some_and(is_step) && steps.all(is_step)
 }
 
-/// `exact`: it stands in a file of ours, where locks have owners.
-pub fn operation(f: &str, key: Key, datum: Datum<'_>, exact: bool) -> Result<Op, Misfit> {
-    let owner = || match exact {
-        true => value(datum),
-        false => Ok(Value::Nil),
-    };
-    Ok(match f {
-        "read" => Op::Read { key },
-        "list" => Op::List { key },
-        "write" => Op::Write {
-            key,
-            value: value(datum)?,
-        },
-        "cas" => match datum.exactly() {
-            Some([from, to]) => Op::Cas {
+/// What the meaning of an event's value depends on.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// The file is JSON, like our own: locks have owners, and a completion repeats its invocation.
+    pub exact: bool,
+    /// A result of the wrong shape is an error, because it comes from a client program and not from a recorded server.
+    pub is_strict: bool,
+    /// The independent key under which a transaction or a bank's operation runs.
+    pub scope: Option<&'a Key>,
+    pub shapes: &'a Shapes,
+}
+
+impl Context<'_> {
+    /// Returns the operation that an invocation asks for.
+    pub fn operation(self, f: &str, key: Key, datum: Datum<'_>) -> Result<Op, Misfit> {
+        let value = || datum.to_value();
+        let owner = || if self.exact { value() } else { Value::Nil };
+        Ok(match f {
+            "read" => Op::Read { key },
+            "list" => Op::List { key },
+            "write" => Op::Write {
                 key,
-                from: value(from)?,
-                to: value(to)?,
+                value: value(),
             },
-            None => return Err(Misfit::expected("value", "[from, to]", datum)),
-        },
-        "append" | "concat" => match datum {
-            Datum::Text(suffix) => Op::Concat {
+            "cas" => match datum.exactly() {
+                Some([from, to]) => Op::Cas {
+                    key,
+                    from: from.to_value(),
+                    to: to.to_value(),
+                },
+                None => return Err(Misfit::expected("value", "[from, to]", datum)),
+            },
+            // Whether a string is appended to a string or to a list is settled later.
+            "append" | "concat" => match value() {
+                Value::Nil if !self.exact => Op::Concat {
+                    key,
+                    suffix: Arc::from(""),
+                },
+                Value::Text(suffix) if !suffix.starts_with(DATA_PREFIX) => {
+                    Op::Concat { key, suffix }
+                }
+                _ if f == "concat" => return Err(Misfit::expected("value", "a text", datum)),
+                _ => Op::Append {
+                    key,
+                    value: added(datum)?,
+                },
+            },
+            "delete" => Op::Delete { key },
+            "add" => Op::Add {
                 key,
-                suffix: Arc::from(suffix),
+                value: added(datum)?,
             },
-            Datum::Nil if !exact => Op::Concat {
+            "remove" => Op::Remove {
                 key,
-                suffix: Arc::from(""),
+                value: added(datum)?,
             },
-            _ if f == "concat" => return Err(Misfit::expected("value", "a text", datum)),
-            _ => Op::Append {
+            "enqueue" => Op::Enqueue {
+                key,
+                value: value(),
+            },
+            "dequeue" | "drain" => Op::Dequeue { key },
+            "push" => Op::Push {
+                key,
+                value: value(),
+            },
+            "pop" => Op::Pop { key },
+            "acquire" => Op::Acquire {
+                key,
+                owner: owner(),
+            },
+            "release" => Op::Release {
+                key,
+                owner: owner(),
+            },
+            "send" => Op::Send {
                 key,
                 value: integer(datum)?,
             },
-        },
-        "delete" => Op::Delete { key },
-        "add" => Op::Add {
-            key,
-            value: integer(datum)?,
-        },
-        "remove" => Op::Remove {
-            key,
-            value: integer(datum)?,
-        },
-        "enqueue" => Op::Enqueue {
-            key,
-            value: value(datum)?,
-        },
-        "dequeue" | "drain" => Op::Dequeue { key },
-        "push" => Op::Push {
-            key,
-            value: value(datum)?,
-        },
-        "pop" => Op::Pop { key },
-        "acquire" => Op::Acquire {
-            key,
-            owner: owner()?,
-        },
-        "release" => Op::Release {
-            key,
-            owner: owner()?,
-        },
-        "send" => Op::Send {
-            key,
-            value: integer(datum)?,
-        },
-        "poll" => Op::Poll {
-            key,
-            from: integer(datum)?,
-        },
-        "insert" => Op::Cas {
-            key,
-            from: Value::Nil,
-            to: Value::Text(datum.to_string().into()),
-        },
-        "generate" => Op::Generate { key },
-        "publish" => Op::Publish {
-            key,
-            value: integer(datum)?,
-        },
-        "watch" => Op::Watch {
-            key,
-            after: integer(datum)?,
-        },
-        "transfer" => {
-            let what = "{\"from\", \"to\", \"amount\"}";
-            let part = |name| {
-                let part = datum.get(name);
-                part.ok_or_else(|| Misfit::expected("value", what, datum))
-            };
-            Op::Transfer {
-                from: self::key(part("from")?)?,
-                to: self::key(part("to")?)?,
-                amount: integer(part("amount")?)?,
+            "poll" => Op::Poll {
+                key,
+                from: integer(datum)?,
+            },
+            "insert" => Op::Cas {
+                key,
+                from: Value::Nil,
+                // A row is there even if the event does not show it.
+                to: if matches!(datum, Datum::Nil) {
+                    "nil".into()
+                } else {
+                    value()
+                },
+            },
+            "generate" => Op::Generate { key },
+            "publish" => Op::Publish {
+                key,
+                value: integer(datum)?,
+            },
+            "watch" => Op::Watch {
+                key,
+                after: integer(datum)?,
+            },
+            "transfer" => {
+                let what = "{\"from\", \"to\", \"amount\"}";
+                let part = |name| {
+                    let part = datum.get(name);
+                    part.ok_or_else(|| Misfit::expected("value", what, datum))
+                };
+                Op::Transfer {
+                    from: self.key(part("from")?)?,
+                    to: self.key(part("to")?)?,
+                    amount: integer(part("amount")?)?,
+                }
             }
-        }
-        "read-all" => Op::ReadAll {
-            keys: list(datum, "a list of keys", self::key)?.into(),
-        },
-        _ => Op::Txn {
-            ops: list(datum, STEPS, |step| Ok(mop(step)?.0))?.into(),
-        },
-    })
-}
+            "read-all" => Op::ReadAll {
+                keys: list(datum, "a list of keys", self::key)?.into(),
+            },
+            _ => Op::Txn {
+                ops: list(datum, STEPS, |step| Ok(self.step(step)?.0))?.into(),
+            },
+        })
+    }
 
-/// The operation, now that its answer is known, and what it returned. What was written may be known with the answer only,
-/// and what was read tells which kind of read it was.
-pub fn result(op: Op, datum: Datum<'_>, exact: bool) -> Result<(Op, Ret), Misfit> {
-    let ret = match &op {
-        Op::Read { key } => match datum {
-            Datum::List(_) | Datum::Set(_) => {
-                let key = key.clone();
-                return Ok((Op::List { key }, Ret::List(integers(datum)?)));
+    /// Returns the operation, now that its result is known, and the result. What was written may be known only now, and what was
+    /// read suggests which kind of read it was.
+    pub fn result(self, op: Op, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
+        let ret = match &op {
+            Op::Read { key } => match datum {
+                Datum::List(_) | Datum::Set(_) | Datum::Map(_) => {
+                    return self.collection_read(key, datum);
+                }
+                _ => Ret::Value(datum.to_value()),
+            },
+            Op::Dequeue { .. } | Op::Pop { .. } | Op::Generate { .. } => {
+                Ret::Value(datum.to_value())
             }
-            Datum::Map(_) => {
-                let held = pairs(datum)?;
-                let keys = held.iter().map(|(key, _)| key.clone()).collect();
-                return Ok((Op::ReadAll { keys }, Ret::Map(held)));
-            }
-            _ => Ret::Value(value(datum)?),
-        },
-        Op::Dequeue { .. } | Op::Pop { .. } | Op::Generate { .. } => Ret::Value(value(datum)?),
-        Op::Send { .. } => match datum {
-            Datum::Int(offset) => Ret::Value(offset.into()),
-            _ => return Err(Misfit::expected("value", "the offset of the record", datum)),
-        },
-        Op::Poll { .. } if matches!(datum, Datum::Nil) => Ret::Map([].into()),
-        Op::Poll { .. } => {
-            let records = list(datum, RECORDS, |record| match record.exactly() {
-                Some([Datum::Int(offset), Datum::Int(value)]) => Ok((offset.into(), value.into())),
-                _ => Err(Misfit::expected("value", RECORDS, record)),
-            });
-            Ret::Map(records?.into())
-        }
-        Op::List { .. } => Ret::List(match datum {
-            // One that was never appended to.
-            Datum::Nil => Vec::new(),
-            _ => integers(datum)?,
-        }),
-        Op::Acquire { .. } => match datum {
-            Datum::Int(token) => Ret::Value(Value::Int(token)),
-            Datum::Nil => Ret::Done,
-            _ if !exact => Ret::Done,
-            token => Ret::Value(value(token)?),
-        },
-        Op::Watch { .. } => Ret::Map(
-            pairs(datum)
-                .map_err(|_| Misfit::expected("value", "[[position, event], ...]", datum))?,
-        ),
-        Op::ReadAll { keys } => {
-            let held = pairs(datum)?;
-            if !keys.iter().eq(held.iter().map(|(key, _)| key)) {
-                return Err(Misfit::expected("value", PAIRS, datum));
-            }
-            Ret::Map(held)
-        }
-        Op::Txn { ops } => {
-            let wrong = || {
-                let what = "the steps that were invoked, with what they read";
-                Misfit::expected("value", what, datum)
-            };
-            let Datum::List(steps) = datum else {
-                return Err(Misfit::expected("value", STEPS, datum));
-            };
-            let mut answered = Arc::clone(ops);
-            let mut seen = Vec::with_capacity(ops.len());
-            for step in steps {
-                let (step, found) = mop(step)?;
-                let invoked = ops.get(seen.len()).ok_or_else(wrong)?;
-                if step != *invoked {
-                    // What is written may be known with the answer only.
-                    let is_like = discriminant(&step) == discriminant(invoked);
-                    if !is_like || step.key() != invoked.key() {
-                        return Err(wrong());
+            Op::Send { .. } => match datum {
+                Datum::Int(offset) => Ret::Value(offset.into()),
+                _ => return Err(Misfit::expected("value", "the offset of the record", datum)),
+            },
+            Op::Poll { .. } if matches!(datum, Datum::Nil) => Ret::Map([].into()),
+            Op::Poll { .. } => {
+                let records = list(datum, RECORDS, |record| match record.exactly() {
+                    Some([Datum::Int(offset), Datum::Int(value)]) => {
+                        Ok((offset.into(), value.into()))
                     }
-                    Arc::make_mut(&mut answered)[seen.len()] = step;
-                }
-                seen.push(found);
+                    _ => Err(Misfit::expected("value", RECORDS, record)),
+                });
+                Ret::Map(records?.into())
             }
-            if seen.len() != ops.len() {
-                return Err(wrong());
+            Op::List { .. } => Ret::List(match datum {
+                // One that was never appended to.
+                Datum::Nil => Vec::new(),
+                Datum::List(items) | Datum::Set(items) => self.elements(items)?,
+                _ => vec![elements::intern(
+                    self.malformed("a list of whole numbers", datum)?,
+                )],
+            }),
+            Op::Acquire { owner, .. } => match locks::acquired(datum) {
+                // The completion repeats the invocation.
+                Ret::Value(echo @ Value::Text(_)) if echo == *owner => Ret::Done,
+                ret => ret,
+            },
+            Op::Watch { after, .. } => Ret::Map(match self.pairs(datum) {
+                Ok(events) => events,
+                Err(_) if matches!(datum, Datum::Nil) && !self.is_strict => [].into(),
+                Err(_) => [(
+                    Key::Int(*after),
+                    self.malformed("[[position, event], ...]", datum)?,
+                )]
+                .into(),
+            }),
+            Op::ReadAll { keys } => Ret::Map(self.read_all(keys, datum)?),
+            Op::Txn { ops } => return self.transaction(ops, datum),
+            _ if matches!(datum, Datum::Nil) => Ret::Done,
+            // The completion names the client.
+            Op::Release { .. } if matches!(datum, Datum::Map(_)) => Ret::Done,
+            _ => return Ok((self.completed(op, datum)?, Ret::Done)),
+        };
+        Ok((op, ret))
+    }
+
+    /// Returns an operation without a result as its completion repeats it.
+    fn completed(self, op: Op, datum: Datum<'_>) -> Result<Op, Misfit> {
+        if let Op::Add { value, .. } | Op::Remove { value, .. } | Op::Append { value, .. } = op {
+            // Other tools may complete these with a status.
+            let is_status = !self.exact && !matches!(datum, Datum::Int(_));
+            if is_status || added(datum)? == value {
+                return Ok(op);
             }
-            return Ok((Op::Txn { ops: answered }, Ret::Txn(seen.into())));
         }
-        _ if matches!(datum, Datum::Nil) => Ret::Done,
-        _ => {
-            let key = op.key().cloned().unwrap_or(SINGLE_KEY);
-            return match operation(op.name(), key, datum, exact) {
-                Err(misfit) if exact => Err(misfit),
-                Ok(answered) if exact || discriminant(&answered) == discriminant(&op) => {
-                    Ok((answered, Ret::Done))
-                }
-                _ => Ok((op, Ret::Done)),
+        let key = op.key().cloned().unwrap_or(SINGLE_KEY);
+        match self.operation(op.name(), key, datum) {
+            Err(misfit) if self.exact => Err(misfit),
+            Ok(completed) if self.exact || discriminant(&completed) == discriminant(&op) => {
+                Ok(completed)
+            }
+            _ => Ok(op),
+        }
+    }
+
+    /// Interprets a `read` that returned a list, a set or a map.
+    fn collection_read(self, key: &Key, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
+        let is_map = matches!(datum, Datum::Map(_));
+        let expected = self.shapes.expected;
+        if self.shapes.hold_collections.contains(key)
+            || (is_map && matches!(expected, Shape::Single | Shape::Counter))
+        {
+            return Ok((Op::Read { key: key.clone() }, Ret::Value(datum.to_value())));
+        }
+        if matches!(expected, Shape::Bank | Shape::Accounts) || (is_map && expected != Shape::List)
+        {
+            return Ok(self.all_registers(datum));
+        }
+        self.result(Op::List { key: key.clone() }, datum)
+    }
+
+    /// Interprets the result of a `read` of all registers or accounts: a map, pairs, or the balances of accounts 0, 1 and so on.
+    pub fn all_registers(self, datum: Datum<'_>) -> (Op, Ret) {
+        let account = |number| self.scoped(Key::Int(number));
+        let held = self.pairs(datum).unwrap_or_else(|_| match datum {
+            Datum::Nil => [].into(),
+            Datum::List(balances) => (0..)
+                .map(account)
+                .zip(balances.map(Datum::to_value))
+                .collect(),
+            _ => [(account(0), datum.to_malformed())].into(),
+        });
+        let keys = held.iter().map(|(key, _)| key.clone()).collect();
+        (Op::ReadAll { keys }, Ret::Map(held))
+    }
+
+    /// Returns what a `read-all` read, in the order of its keys. A key that the result lacks was read as nil.
+    fn read_all(self, keys: &[Key], datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
+        let held = match self.pairs(datum) {
+            Ok(held) if keys.iter().eq(held.iter().map(|(key, _)| key)) => return Ok(held),
+            Err(_) if matches!(datum, Datum::Nil) => Some([].into()),
+            held => held.ok(),
+        };
+        let malformed = self.malformed(PAIRS, datum)?;
+        let by_key = held.and_then(|held: Arc<[(Key, Value)]>| {
+            let mut by_key: FxHashMap<Key, Value> = held.iter().cloned().collect();
+            let has_duplicates = by_key.len() < held.len();
+            let value = |key: &Key| (key.clone(), by_key.remove(key).unwrap_or(Value::Nil));
+            let ordered = keys.iter().map(value).collect();
+            (by_key.is_empty() && !has_duplicates).then_some(ordered)
+        });
+        match by_key {
+            Some(ordered) => Ok(ordered),
+            None if keys.is_empty() => Err(Misfit::expected("value", PAIRS, datum)),
+            None => Ok(keys
+                .iter()
+                .map(|key| (key.clone(), malformed.clone()))
+                .collect()),
+        }
+    }
+
+    fn transaction(self, invoked: &Arc<[Mop]>, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
+        if let Some(completed) = self.matching_steps(invoked, datum)? {
+            return Ok(completed);
+        }
+        let what = "the steps that were invoked, with what they read";
+        let malformed = self.malformed(what, datum)?;
+        let has_reads = invoked.iter().any(|step| matches!(step, Mop::Read { .. }));
+        // Steps that the client added are not the server's fault, and a wrong result needs a read to show in.
+        let has_more_steps = matches!(datum, Datum::List(steps) if steps.count() > invoked.len());
+        if has_more_steps || !(has_reads || matches!(datum, Datum::Nil)) {
+            return Err(Misfit::expected("value", what, datum));
+        }
+        let seen = invoked.iter().map(|step| match step {
+            Mop::Read { .. } => Seen::Value(malformed.clone()),
+            _ => Seen::Done,
+        });
+        let ops = Arc::clone(invoked);
+        Ok((Op::Txn { ops }, Ret::Txn(seen.collect())))
+    }
+
+    /// Returns a transaction with its result, or `None` if the result does not have the steps that were invoked.
+    fn matching_steps(
+        self,
+        invoked: &Arc<[Mop]>,
+        datum: Datum<'_>,
+    ) -> Result<Option<(Op, Ret)>, Misfit> {
+        let Datum::List(steps) = datum else {
+            return Ok(None);
+        };
+        let mut ops = Arc::clone(invoked);
+        let mut seen = Vec::with_capacity(invoked.len());
+        for step in steps {
+            let (step, found) = match self.step(step) {
+                Ok(step) => step,
+                Err(misfit) if self.is_strict => return Err(misfit),
+                Err(_) => return Ok(None),
             };
+            let Some(asked) = invoked.get(seen.len()) else {
+                return Ok(None);
+            };
+            if step != *asked {
+                if discriminant(&step) != discriminant(asked) || step.key() != asked.key() {
+                    return Ok(None);
+                }
+                // What is written may be known with the result only.
+                Arc::make_mut(&mut ops)[seen.len()] = step;
+            }
+            seen.push(found);
         }
-    };
-    Ok((op, ret))
+        Ok((seen.len() == invoked.len()).then(|| (Op::Txn { ops }, Ret::Txn(seen.into()))))
+    }
+
+    #[inline]
+    fn step(self, datum: Datum<'_>) -> Result<(Mop, Seen), Misfit> {
+        let wrong = || Misfit::expected("value", STEPS, datum);
+        let [f, on, what] = datum.exactly().ok_or_else(wrong)?;
+        let key = self.key(on)?;
+        Ok(match f.word() {
+            Some("r" | "read") => {
+                let seen = match what {
+                    Datum::List(items) | Datum::Set(items)
+                        if !self.shapes.hold_collections.contains(&key) =>
+                    {
+                        Seen::List(self.elements(items)?.into())
+                    }
+                    held => Seen::Value(held.to_value()),
+                };
+                (Mop::Read { key }, seen)
+            }
+            Some("w" | "write") => {
+                let value = what.to_value();
+                (Mop::Write { key, value }, Seen::Done)
+            }
+            Some("append") => {
+                let value = added(what)?;
+                (Mop::Append { key, value }, Seen::Done)
+            }
+            _ => return Err(wrong()),
+        })
+    }
+
+    /// Returns what registers hold, from a map or a list of pairs.
+    fn pairs(self, datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
+        let pair = |on, held: Datum<'_>| Ok((self.key(on)?, held.to_value()));
+        if let Datum::Map(mut parts) = datum {
+            let parts = std::iter::from_fn(|| Some(pair(parts.next()?, parts.next()?)));
+            return parts.collect();
+        }
+        let pairs = list(datum, PAIRS, |item| match item.exactly() {
+            Some([on, held]) => pair(on, held),
+            None => Err(Misfit::expected("value", PAIRS, datum)),
+        });
+        pairs.map(Arc::from)
+    }
+
+    #[inline]
+    fn elements(self, items: Items<'_>) -> Result<Vec<i64>, Misfit> {
+        match items.integers() {
+            Some(integers) => Ok(integers),
+            None if self.is_strict => items.map(integer).collect(),
+            None => Ok(items
+                .map(|item| elements::intern(item.to_value()))
+                .collect()),
+        }
+    }
+
+    /// Returns the value that stands for a result of the wrong shape.
+    fn malformed(self, expected: &str, datum: Datum<'_>) -> Result<Value, Misfit> {
+        if self.is_strict {
+            return Err(Misfit::expected("value", expected, datum));
+        }
+        Ok(datum.to_malformed())
+    }
+
+    #[inline]
+    fn key(self, datum: Datum<'_>) -> Result<Key, Misfit> {
+        key(datum).map(|key| self.scoped(key))
+    }
+
+    #[inline]
+    fn scoped(self, key: Key) -> Key {
+        match self.scope {
+            Some(scope) => key.within(scope),
+            None => key,
+        }
+    }
 }
 
 const STEPS: &str = "steps as [\"r\", key, null], [\"w\", key, value] or [\"append\", key, number]";
 const RECORDS: &str = "[[offset, number], ...]";
 const PAIRS: &str = "[[key, value], ...], a pair for each key that was asked for";
-
-fn mop(datum: Datum<'_>) -> Result<(Mop, Seen), Misfit> {
-    let wrong = || Misfit::expected("value", STEPS, datum);
-    let [f, on, what] = datum.exactly().ok_or_else(wrong)?;
-    let key = key(on)?;
-    Ok(match f.word() {
-        Some("r" | "read") => {
-            let seen = match what {
-                Datum::List(_) => Seen::List(integers(what)?.into()),
-                held => Seen::Value(value(held)?),
-            };
-            (Mop::Read { key }, seen)
-        }
-        Some("w" | "write") => {
-            let value = value(what)?;
-            (Mop::Write { key, value }, Seen::Done)
-        }
-        Some("append") => {
-            let value = integer(what)?;
-            (Mop::Append { key, value }, Seen::Done)
-        }
-        _ => return Err(wrong()),
-    })
-}
 
 /// Each item of a list or set.
 fn list<'t, T>(
@@ -355,28 +523,13 @@ fn list<'t, T>(
     }
 }
 
-/// What registers hold, as a map or as a list of pairs.
-fn pairs(datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
-    let pair = |on, held| Ok((key(on)?, value(held)?));
-    if let Datum::Map(mut parts) = datum {
-        let parts = std::iter::from_fn(|| Some(pair(parts.next()?, parts.next()?)));
-        return parts.collect();
-    }
-    let pairs = list(datum, PAIRS, |item| match item.exactly() {
-        Some([on, held]) => pair(on, held),
-        None => Err(Misfit::expected("value", PAIRS, datum)),
-    });
-    pairs.map(Arc::from)
-}
-
-fn integers(datum: Datum<'_>) -> Result<Vec<i64>, Misfit> {
-    let (Datum::List(items) | Datum::Set(items)) = datum else {
-        return Err(Misfit::expected("value", "a list of whole numbers", datum));
-    };
-    match items.integers() {
-        Some(integers) => Ok(integers),
-        // One of them tells what is wrong.
-        None => items.map(integer).collect(),
+/// Returns the element that an `add`, `remove` or `append` names.
+#[inline]
+fn added(datum: Datum<'_>) -> Result<i64, Misfit> {
+    match datum {
+        Datum::Int(number) => Ok(number),
+        Datum::Nil => Err(Misfit::expected("value", "an element or an amount", datum)),
+        _ => Ok(elements::intern(datum.to_value())),
     }
 }
 
@@ -395,40 +548,24 @@ fn integer(datum: Datum<'_>) -> Result<i64, Misfit> {
     Err(Misfit::expected("value", what, datum))
 }
 
+#[inline]
 pub fn key(datum: Datum<'_>) -> Result<Key, Misfit> {
     match datum {
         Datum::Nil => Ok(SINGLE_KEY),
         Datum::Int(number) => Ok(Key::Int(number)),
-        _ => match text(datum) {
-            Some(text) => Ok(Key::Text(text)),
-            None => {
-                let what = "a whole number of 64 bits or a text";
-                Err(Misfit::expected("key", what, datum))
-            }
+        Datum::Text(text) => Ok(Key::from(text)),
+        // A large number is its digits, as it is where it names an entry of a JSON object.
+        Datum::Word(word) => Ok(canonical_number(word).as_deref().unwrap_or(word).into()),
+        _ => match datum.to_value() {
+            Value::Text(data) if !matches!(datum, Datum::Other(_)) => Ok(Key::Text(data)),
+            _ => Err(Misfit::expected(
+                "key",
+                "a whole number, a text or a collection",
+                datum,
+            )),
         },
     }
 }
 
 /// What a register holds, in words.
 pub const VALUE: &str = "a whole number of 64 bits, a text or null";
-
-pub fn value(datum: Datum<'_>) -> Result<Value, Misfit> {
-    match datum {
-        Datum::Nil => Ok(Value::Nil),
-        Datum::Int(number) => Ok(Value::Int(number)),
-        _ => match text(datum) {
-            Some(text) => Ok(Value::Text(text)),
-            None => Err(Misfit::expected("value", VALUE, datum)),
-        },
-    }
-}
-
-/// Texts as they are, and whatever else EDN has as it stands. Numbers that are too large name something, and nobody
-/// calculates with them.
-fn text(datum: Datum<'_>) -> Option<Arc<str>> {
-    match datum {
-        Datum::Text(text) | Datum::Word(text) => Some(Arc::from(text)),
-        _ if datum.is_json() => None,
-        _ => Some(Arc::from(datum.to_string())),
-    }
-}

@@ -1,105 +1,384 @@
-//! What a `read` was that did not tell by its answer.
+//! Decides which objects are lists or sets and which are registers, and gives each read the kind of its object.
 //!
-//! Jepsen calls reads of registers, of lists or sets, and of all accounts alike. One that has no answer, or nil, is of the
-//! kind that the rest of the history shows its object to be.
+//! While a file is parsed, a result of `read` counts as what it looks like. Afterwards the whole history and the
+//! [expected shape](super::expected) decide. A result that does not fit its object is the server's wrong answer: it becomes a
+//! value that nobody wrote, which checks report as a violation.
 
-use crate::{History, Key, Op, Phase, Reason, Ret, Value};
+use super::datum::malformed;
+use super::expected::Shape;
+use crate::history::elements;
+use crate::history::{IGNORED_NIL_READ, Operation};
+use crate::{History, Key, Mop, Op, Phase, Reason, Ret, Seen, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-/// What a `read` of each object turned out to be, where it gave more than a single value.
-pub type Kinds = FxHashMap<Key, Op>;
+/// What was noticed during parsing. Most histories turn out to need no second pass.
+#[derive(Default)]
+pub struct Shapes {
+    pub expected: Shape,
+    /// What a `read` of each object turned out to be, where it returned more than a single value.
+    pub reads: FxHashMap<Key, Op>,
+    /// Registers to which a collection was written: a collection that is read there is a single value.
+    pub hold_collections: FxHashSet<Key>,
+    /// Some `add` was called `broadcast`, so it was not for a counter.
+    pub has_broadcasts: bool,
+    pub has_transfers: bool,
+    has_reads: bool,
+    has_concats: bool,
+    has_list_operations: bool,
+    steps_use_lists: bool,
+    steps_use_registers: bool,
+}
 
-/// Makes all reads of an object of one kind. Nil is the empty list, and a number that is written to a list or set is added
-/// to it, as in Jepsen's `causal-reverse`.
-pub fn settle(history: &mut History, mut kinds: Kinds) {
-    // Files with a header call the read of a list `list`.
-    if history.header.is_none() {
-        for event in &history.events {
-            if let Op::Append { key, .. } = &event.op {
-                kinds
-                    .entry(key.clone())
-                    .or_insert_with(|| Op::List { key: key.clone() });
+impl Shapes {
+    /// Takes note of an invocation.
+    #[inline]
+    pub fn invoked(&mut self, op: &Op) {
+        match op {
+            Op::Read { .. } => self.has_reads = true,
+            Op::Concat { .. } => self.has_concats = true,
+            Op::Append { .. } | Op::List { .. } => self.has_list_operations = true,
+            Op::Transfer { .. } => self.has_transfers = true,
+            Op::Write { key, value } | Op::Cas { key, to: value, .. } => self.written(key, value),
+            Op::Txn { ops } => {
+                for step in ops.iter() {
+                    match step {
+                        Mop::Write { key, value } => {
+                            self.steps_use_registers = true;
+                            self.written(key, value);
+                        }
+                        Mop::Append { .. } => self.steps_use_lists = true,
+                        Mop::Read { .. } => {}
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes note of what the steps of a transaction returned.
+    pub fn committed(&mut self, seen: &[Seen]) {
+        for seen in seen {
+            match seen {
+                Seen::List(_) => self.steps_use_lists = true,
+                Seen::Done | Seen::Value(Value::Nil) => {}
+                Seen::Value(_) => self.steps_use_registers = true,
             }
         }
     }
-    if kinds.is_empty() {
-        return;
-    }
-    for (at, op) in changes(history, &kinds) {
-        let event = &mut history.events[at];
-        if let (Op::List { .. }, Phase::Ok(ret)) = (&op, &mut event.phase) {
-            *ret = Ret::List(Vec::new());
+
+    #[inline]
+    fn written(&mut self, key: &Key, value: &Value) {
+        if value
+            .as_edn()
+            .is_some_and(|edn| edn.starts_with(['[', '{', '#']))
+        {
+            self.hold_collections.insert(key.clone());
         }
-        event.op = op;
+    }
+
+    /// Rewrites the reads of a whole history.
+    pub fn settle(&self, history: &mut History) {
+        let (expects_lists, expects_values) = (self.expected == Shape::List, self.expects_values());
+        let is_foreign = history.header.is_none();
+        let may_have_lists = expects_lists || self.has_broadcasts || self.has_list_operations;
+        if !self.reads.is_empty()
+            || (self.has_concats && may_have_lists)
+            || (self.has_reads && (expects_lists || (is_foreign && may_have_lists)))
+        {
+            for (at, op, ret) in self.changes(history) {
+                let event = &mut history.events[at];
+                event.op = op;
+                if let Some(ret) = ret {
+                    event.phase = Phase::Ok(ret);
+                }
+            }
+        }
+        if (self.steps_use_lists || expects_lists)
+            && (self.steps_use_registers || expects_values)
+            && (self.steps_use_lists || self.steps_use_registers)
+        {
+            self.settle_steps(history);
+        }
+    }
+
+    fn expects_values(&self) -> bool {
+        !matches!(self.expected, Shape::Any | Shape::List)
+    }
+
+    /// Returns the events to replace: their positions, operations and, for successful completions, results.
+    fn changes(&self, history: &History) -> Vec<(usize, Op, Option<Ret>)> {
+        let operations = history.operations().unwrap_or_default();
+        let mut usages: FxHashMap<&Key, Usage> = FxHashMap::default();
+        let mut overall = Usage::default();
+        for operation in &operations {
+            overall.record(operation);
+            if let Some(key) = operation.op().key() {
+                usages.entry(key).or_default().record(operation);
+            }
+        }
+        let all_accounts = self
+            .reads
+            .values()
+            .find(|op| matches!(op, Op::ReadAll { .. }));
+        let context = Overall {
+            usage: overall,
+            writes_add: usages.values().any(|usage| usage.listed && usage.written),
+            has_maps: all_accounts.is_some(),
+            is_foreign: history.header.is_none(),
+        };
+        let mut changes = Vec::new();
+        for operation in &operations {
+            let Some(key) = operation.op().key() else {
+                continue;
+            };
+            let (usage, read_as) = (&usages[key], self.reads.get(key));
+            let kind = self.kind(usage, read_as.is_some(), &context);
+            let (op, ret) = match (kind, operation.op(), operation.ret()) {
+                (Kind::List, Op::Read { .. }, ret) => {
+                    let ret = match ret {
+                        Some(Ret::Value(value)) => Some(Ret::List(as_list(value))),
+                        _ => None,
+                    };
+                    (Op::List { key: key.clone() }, ret)
+                }
+                (Kind::List, Op::Write { value, .. }, _) => {
+                    let (key, value) = (key.clone(), elements::intern(value.clone()));
+                    (Op::Add { key, value }, None)
+                }
+                (Kind::List, Op::Concat { suffix, .. }, _) => {
+                    let (key, value) = (key.clone(), elements::intern(Value::Text(suffix.clone())));
+                    (Op::Append { key, value }, None)
+                }
+                (Kind::Register, Op::List { .. }, Some(Ret::List(items))) if read_as.is_some() => (
+                    Op::Read { key: key.clone() },
+                    Some(Ret::Value(as_value(items))),
+                ),
+                // A read without a result is like the other reads of all accounts.
+                (_, Op::Read { .. }, None) if !usage.is_register() => match (read_as, all_accounts)
+                {
+                    (Some(all @ Op::ReadAll { .. }), _) => (all.clone(), None),
+                    (None, Some(_)) if !overall.has_scalars() => {
+                        (Op::ReadAll { keys: [].into() }, None)
+                    }
+                    _ => continue,
+                },
+                _ => continue,
+            };
+            changes.extend(operation.completed_at.map(|at| (at, op.clone(), ret)));
+            changes.push((operation.invoked_at, op, None));
+        }
+        changes
+    }
+
+    /// Classifies an object. `is_misread`: some `read` of it returned a collection.
+    fn kind(&self, usage: &Usage, is_misread: bool, overall: &Overall) -> Kind {
+        let is_list = usage.listed || usage.appended || (usage.added && self.has_broadcasts);
+        if usage.replaced || (usage.written && (usage.appended || usage.has_scalars())) {
+            return match usage.appended || usage.added {
+                true => Kind::Unclear,
+                false => Kind::Register,
+            };
+        }
+        // A history of sets or lists under a model of registers has the wrong model, not wrong results.
+        if self.expects_values() && !usage.appended {
+            let has_lists = overall.usage.added || overall.usage.appended;
+            if usage.written || usage.has_scalars() || !has_lists {
+                return Kind::Register;
+            }
+        }
+        let is_list = if self.expected == Shape::List {
+            // The same holds for counters and strings under a model of lists.
+            let is_other = usage.read_numbers || (usage.concatenated && usage.read_others);
+            is_list
+                || (!is_other
+                    && (!usage.written || overall.writes_add)
+                    && (overall.is_foreign || usage.added || usage.concatenated))
+        } else if !overall.is_foreign {
+            is_list && !usage.has_scalars() && (is_misread || usage.concatenated)
+        } else if usage.has_scalars() {
+            usage.appended || (usage.added && self.has_broadcasts)
+        } else {
+            // Where nothing but lists was ever read, an object without any result is like the others.
+            let only_lists = (!self.reads.is_empty() || overall.usage.appended)
+                && !overall.has_maps
+                && !overall.usage.has_scalars()
+                && !overall.usage.replaced;
+            is_list || (only_lists && (overall.writes_add || !usage.written))
+        };
+        if is_list { Kind::List } else { Kind::Unclear }
+    }
+
+    /// Gives the reads in transactions the kind of their keys.
+    fn settle_steps(&self, history: &mut History) {
+        let (mut written, mut appended) = (FxHashSet::default(), FxHashSet::default());
+        for event in history
+            .events
+            .iter()
+            .filter(|event| event.phase == Phase::Invoke)
+        {
+            match &event.op {
+                Op::Write { key, .. } | Op::Cas { key, .. } => drop(written.insert(key.clone())),
+                Op::Append { key, .. } | Op::Add { key, .. } => drop(appended.insert(key.clone())),
+                Op::Txn { ops } => {
+                    for step in ops.iter() {
+                        match step {
+                            Mop::Write { key, .. } => drop(written.insert(key.clone())),
+                            Mop::Append { key, .. } => drop(appended.insert(key.clone())),
+                            Mop::Read { .. } => {}
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        let kind = |key: &Key| match (written.contains(key), appended.contains(key)) {
+            (true, false) => Kind::Register,
+            (false, true) => Kind::List,
+            (false, false) if self.expects_values() && appended.is_empty() => Kind::Register,
+            (false, false) if self.expected == Shape::List && written.is_empty() => Kind::List,
+            _ => Kind::Unclear,
+        };
+        for event in &mut history.events {
+            let (Op::Txn { ops }, Phase::Ok(Ret::Txn(seen))) = (&event.op, &mut event.phase) else {
+                continue;
+            };
+            for (at, step) in ops.iter().enumerate() {
+                let fitting = match &seen[at] {
+                    Seen::List(items) if kind(step.key()) == Kind::Register => {
+                        Seen::Value(as_value(items))
+                    }
+                    Seen::Value(value)
+                        if *value != Value::Nil && kind(step.key()) == Kind::List =>
+                    {
+                        Seen::List(as_list(value).into())
+                    }
+                    _ => continue,
+                };
+                std::sync::Arc::make_mut(seen)[at] = fitting;
+            }
+        }
     }
 }
 
-/// Events by their places, each with the operation that it stands for.
-fn changes(history: &History, kinds: &Kinds) -> Vec<(usize, Op)> {
-    let operations = history.operations().unwrap_or_default();
-    let [mut single, mut written, mut appended] = [(); 3].map(|()| FxHashSet::default());
-    for operation in &operations {
-        match (operation.op(), operation.ret()) {
-            (Op::Read { .. }, None | Some(Ret::Value(Value::Nil))) => continue,
-            (
-                Op::Write {
-                    key,
-                    value: Value::Int(_),
-                },
-                _,
-            ) => written.insert(key),
-            (Op::Append { key, .. }, _) => appended.insert(key),
-            (
-                Op::Read { key }
-                | Op::Write { key, .. }
-                | Op::Cas { key, .. }
-                | Op::Delete { key }
-                | Op::Concat { key, .. },
-                _,
-            ) => single.insert(key),
-            _ => continue,
-        };
-    }
-    single.extend(written.intersection(&appended).copied());
-    let lists = || kinds.values().filter_map(Op::key);
-    // Where nothing else was ever read, an object without any answer is like the others.
-    let only_lists = single.is_empty() && lists().count() == kinds.len();
-    let writes_add = lists().any(|key| written.contains(key));
-    let kind = |key: &Key| match kinds.get(key) {
-        _ if single.contains(key) => None,
-        None if only_lists && (writes_add || !written.contains(key)) => {
-            Some(Op::List { key: key.clone() })
-        }
-        kind => kind.cloned(),
-    };
-    let mut changes = Vec::new();
-    for operation in &operations {
-        let op = match (operation.op(), operation.op().key().and_then(kind)) {
-            (Op::Read { .. }, Some(list @ Op::List { .. })) => list,
-            (Op::Read { .. }, Some(all)) if !operation.is_ok() => all,
-            (
-                Op::Write {
-                    value: Value::Int(value),
-                    ..
-                },
-                Some(Op::List { key }),
-            ) => Op::Add { key, value: *value },
-            _ => continue,
-        };
-        changes.extend(operation.completed_at.map(|at| (at, op.clone())));
-        changes.push((operation.invoked_at, op));
-    }
-    changes
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// A list or a set. Writing to it adds an element, as in Jepsen's `causal-reverse`.
+    List,
+    /// A register or a counter.
+    Register,
+    /// Each read stays what it looks like.
+    Unclear,
 }
 
-/// Makes reads of a single value that gave nil fail, and says so if there were any.
-pub fn leave_out_nil(history: &mut History) -> Option<String> {
-    let mut count = 0;
-    for event in &mut history.events {
-        if let (Op::Read { .. }, Phase::Ok(Ret::Value(Value::Nil))) = (&event.op, &event.phase) {
-            event.phase = Phase::Fail(Reason::new("nil: nothing is known of it"));
-            count += 1;
-        }
+/// What was done to an object.
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    written: bool,
+    /// It was the target of a cas, a delete or a write of nil.
+    replaced: bool,
+    concatenated: bool,
+    added: bool,
+    appended: bool,
+    /// A read returned a list or a set.
+    listed: bool,
+    read_numbers: bool,
+    /// A read returned a single value that is neither a number nor nil.
+    read_others: bool,
+}
+
+/// What holds for the history as a whole.
+struct Overall {
+    usage: Usage,
+    /// Some object that is written is read as a list.
+    writes_add: bool,
+    has_maps: bool,
+    /// The file has no header. Files with a header call the read of a list `list`.
+    is_foreign: bool,
+}
+
+impl Usage {
+    fn record(&mut self, operation: &Operation<'_>) {
+        *match (operation.op(), operation.ret()) {
+            (
+                Op::Write {
+                    value: Value::Nil, ..
+                }
+                | Op::Cas { .. }
+                | Op::Delete { .. },
+                _,
+            ) => &mut self.replaced,
+            (Op::Write { .. }, _) => &mut self.written,
+            (Op::Concat { .. }, _) => &mut self.concatenated,
+            (Op::Add { .. } | Op::Remove { .. }, _) => &mut self.added,
+            (Op::Append { .. }, _) => &mut self.appended,
+            (Op::List { .. }, Some(_)) => &mut self.listed,
+            (Op::Read { .. }, Some(Ret::Value(value))) if value.is_number() => {
+                &mut self.read_numbers
+            }
+            (Op::Read { .. }, Some(Ret::Value(Value::Text(_)))) => &mut self.read_others,
+            _ => return,
+        } = true;
     }
-    (count > 0).then(|| format!("a read of nil counts as a read of nothing known, as in Knossos: {count} left out; --nil-reads seen judges them"))
+
+    fn has_scalars(&self) -> bool {
+        self.read_numbers || self.read_others
+    }
+
+    fn is_register(&self) -> bool {
+        self.has_scalars() || self.replaced || self.concatenated
+    }
+}
+
+/// Converts a single value that was read from a list. Nil is the empty list.
+fn as_list(value: &Value) -> Vec<i64> {
+    match value {
+        Value::Nil => Vec::new(),
+        value
+            if value
+                .as_edn()
+                .is_some_and(|edn| edn.starts_with("#malformed")) =>
+        {
+            vec![elements::intern(value.clone())]
+        }
+        value => vec![elements::intern(malformed(&value.to_string()))],
+    }
+}
+
+/// Converts a list that was read from a register to which no collection was written.
+fn as_value(items: &[i64]) -> Value {
+    let items: Vec<String> = items
+        .iter()
+        .map(|item| elements::value(*item).to_string())
+        .collect();
+    Value::from_edn(&format!("[{}]", items.join(" ")))
+}
+
+/// What becomes of a read of a single value that returned nil.
+#[derive(Clone, Copy)]
+pub enum NilPolicy {
+    Keep,
+    /// It fails, as in Knossos.
+    Ignore,
+    /// It read 0: nothing was added to the counter yet.
+    Zero,
+}
+
+impl NilPolicy {
+    /// Rewrites the reads, and returns a note if any were ignored.
+    pub fn apply(self, history: &mut History) -> Option<String> {
+        let replacement = match self {
+            NilPolicy::Keep => return None,
+            NilPolicy::Ignore => Phase::Fail(Reason::new(IGNORED_NIL_READ)),
+            NilPolicy::Zero => Phase::Ok(Ret::Value(Value::Int(0))),
+        };
+        let mut count = 0;
+        for event in &mut history.events {
+            if let (Op::Read { .. }, Phase::Ok(Ret::Value(Value::Nil))) = (&event.op, &event.phase)
+            {
+                event.phase = replacement.clone();
+                count += 1;
+            }
+        }
+        (count > 0 && matches!(self, NilPolicy::Ignore)).then(|| format!("a read of nil counts as a read of nothing known, as in Knossos: {count} left out; --nil-reads seen judges them"))
+    }
 }

@@ -2,10 +2,14 @@
 
 use super::datum::Notation;
 use shakedown_text::input::not_utf8;
+use shakedown_text::shown;
 use std::io::{self, BufRead, Cursor, Read};
 
 /// A longer line is an error: no event needs it, and a file without line ends would fill the memory.
 pub const LINE_BYTES_MAX: usize = 64 << 20;
+
+/// Maximum length of an error message, which may quote a value of any size.
+const MAX_PROBLEM_CHARS: usize = 400;
 
 /// Why a history could not be read, and where.
 #[derive(Debug, thiserror::Error)]
@@ -117,7 +121,7 @@ impl<'r> Source<'r> {
             file: self.file.clone(),
             line,
             column,
-            problem: problem.into(),
+            problem: shown::short(&problem.into(), MAX_PROBLEM_CHARS).into_owned(),
         }
     }
 

@@ -86,7 +86,7 @@ impl Times {
         let first = *self.first.get_or_insert(time);
         let process = ProcessId(match line.who {
             Who::Process(process) => process,
-            Who::Nemesis => u64::MAX,
+            Who::Nemesis | Who::Named => u64::MAX,
         });
         let last = self.last.get(process).copied();
         if let Some(last) = last {

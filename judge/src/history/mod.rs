@@ -5,6 +5,8 @@
 
 #[cfg(feature = "formats")]
 pub mod compressed;
+pub(crate) mod data;
+pub(crate) mod elements;
 pub mod faults;
 pub mod jsonl;
 pub mod observed;
@@ -19,6 +21,9 @@ pub use structure::{Operation, Structure, StructureError};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
+
+/// The reason given to a read of nil that is ignored, as in Knossos.
+pub(crate) const IGNORED_NIL_READ: &str = "nil: nothing is known of it";
 
 /// One logical client. A process whose operation ended with an unknown outcome never invokes again;
 /// its worker goes on under a new process id (as in Jepsen).
@@ -36,6 +41,9 @@ pub enum Key {
 }
 
 /// What a register holds. `Nil`: never written, or deleted.
+///
+/// Collections, booleans, fractions and integers beyond 64 bits from history files are a `Text` of `#edn ` and their canonical
+/// EDN, such as `#edn {:a 1, :b [2 3]}`. They are equal if their structure is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Value {
@@ -385,7 +393,10 @@ impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Key::Int(n) => write!(f, "{n}"),
-            Key::Text(s) => f.write_str(s),
+            Key::Text(s) => {
+                let text = s.strip_prefix(data::DATA_PREFIX).unwrap_or(s);
+                f.write_str(&text.replace(data::SCOPE_SEPARATOR, "/"))
+            }
         }
     }
 }
@@ -395,7 +406,10 @@ impl fmt::Display for Value {
         match self {
             Value::Nil => f.write_str("nil"),
             Value::Int(n) => write!(f, "{n}"),
-            Value::Text(s) => write!(f, "{s:?}"),
+            Value::Text(s) => match self.as_edn() {
+                Some(edn) => f.write_str(edn),
+                None => write!(f, "{s:?}"),
+            },
         }
     }
 }

@@ -263,6 +263,12 @@ impl<'a> Operation<'a> {
         }
     }
 
+    /// Returns whether it is a read that returned nil and is ignored for that, as in Knossos.
+    pub(crate) fn is_ignored_nil_read(&self) -> bool {
+        self.failure()
+            .is_some_and(|reason| *reason.0 == *super::IGNORED_NIL_READ)
+    }
+
     /// Whether it may or may not have happened.
     pub fn is_unknown(&self) -> bool {
         matches!(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 /// More names than this are only counted.
 const NAMES_MAX: usize = 12;
+const MAX_NAME_CHARS: usize = 60;
 
 /// Other names of fields that tools write; a slip of the pen is recognized without them.
 const SYNONYMS: [(&str, &[&str]); 5] = [
@@ -64,7 +65,10 @@ impl Unread {
             let names: Vec<String> = self
                 .names
                 .iter()
-                .map(|(name, line)| format!("{name:?} (line {line}{})", instead_of(name)))
+                .map(|(name, line)| {
+                    let shown = shakedown_text::shown::short(name, MAX_NAME_CHARS);
+                    format!("{shown:?} (line {line}{})", instead_of(name))
+                })
                 .collect();
             let others = match self.others {
                 0 => "",

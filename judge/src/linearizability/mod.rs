@@ -47,7 +47,7 @@ use crate::history::Operation;
 use crate::model::{Model, Register, of_registers};
 use crate::special::Decision;
 use crate::verdict::{Budget, Checker, Validity, Verdict, Watch};
-use crate::{History, Key, Op, Ret};
+use crate::{History, Key, Op, Ret, stats};
 use entries::{Entries, NEVER, position};
 use rustc_hash::FxHashMap;
 use search::{Answer, Limit, Limits, MORE, SearchResult, first_try, search};
@@ -292,8 +292,8 @@ impl<M: Model + 'static> Checker for Linearizable<M> {
         "linearizable"
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        (self.owns)(op)
+    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        (self.owns)(op) && ret.is_none_or(|ret| M::understands(op, ret))
     }
 
     fn decide(&self, history: &History, budget: Budget) -> Validity {
@@ -323,7 +323,7 @@ impl<M: Model + 'static> Linearizable<M> {
         let objects = objects::<M>(operations, |op| (self.owns)(op));
         let judged: usize = objects.iter().map(|object| object.operations.len()).sum();
         if !any_succeeded(&objects) {
-            return Verdict::unknown("no operation of this model succeeded: nothing was shown")
+            return stats::nothing_succeeded(operations.iter().any(Operation::is_ignored_nil_read))
                 .with("judged", judged);
         }
         let answers = self.judge(&objects, budget.deadline(started), budget.memory);
@@ -364,6 +364,10 @@ pub(crate) fn objects<'a, M: Model>(
     let mut objects: Vec<Object<'a>> = Vec::new();
     let mut place = 0;
     for operation in operations.iter().filter(|operation| owns(operation.op())) {
+        let is_understood = |ret| M::understands(operation.op(), ret);
+        if !operation.ret().is_none_or(is_understood) && operation.op().is_read_only() {
+            continue;
+        }
         let key = M::partition(operation.op());
         if objects.get(place).is_none_or(|last| last.key != key) {
             place = *places.entry(key).or_insert_with_key(|key| {

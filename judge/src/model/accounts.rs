@@ -29,8 +29,12 @@ impl Model for Accounts {
         Some(next)
     }
 
-    fn partition(_op: &Op) -> Option<Key> {
-        None
+    fn understands(op: &Op, ret: &Ret) -> bool {
+        MultiRegister::understands(op, ret)
+    }
+
+    fn partition(op: &Op) -> Option<Key> {
+        MultiRegister::partition(op)
     }
 
     fn memory(&self) -> usize {

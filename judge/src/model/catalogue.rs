@@ -4,7 +4,9 @@ use super::{
     Accounts, Counter, FencedLock, FifoQueue, KeyValue, Log, Model, MultiRegister, Mutex, Register,
     Semaphore, Set, Stack,
 };
-use crate::{Key, Op, Value};
+use crate::history::data::canonical_number;
+use crate::history::elements;
+use crate::{Key, Mop, Op, Value};
 
 /// Does something with a model of whatever type.
 pub trait Visitor {
@@ -53,7 +55,11 @@ fn value(word: &str) -> Value {
     match word.parse() {
         Ok(number) => Value::Int(number),
         Err(_) if word == "nil" => Value::Nil,
-        Err(_) => Value::from(word),
+        Err(_) if matches!(word, "true" | "false") || word.starts_with(['[', '{']) => {
+            Value::from_edn(word)
+        }
+        Err(_) => canonical_number(word)
+            .map_or_else(|| Value::from(word), |number| Value::from_edn(&number)),
     }
 }
 
@@ -87,15 +93,21 @@ fn of_key_value(op: &Op) -> bool {
 }
 
 fn of_multi_registers(op: &Op) -> bool {
-    of_registers(op) || matches!(op, Op::Delete { .. } | Op::ReadAll { .. } | Op::Txn { .. })
+    match op {
+        Op::Txn { ops } => !ops.iter().any(|step| matches!(step, Mop::Append { .. })),
+        _ => of_registers(op) || matches!(op, Op::Delete { .. } | Op::ReadAll { .. }),
+    }
 }
 
 fn of_locks(op: &Op) -> bool {
     matches!(op, Op::Acquire { .. } | Op::Release { .. })
 }
 
-fn of_counters(op: &Op) -> bool {
-    matches!(op, Op::Add { .. } | Op::Read { .. })
+pub(crate) fn of_counters(op: &Op) -> bool {
+    match op {
+        Op::Add { value, .. } => !elements::is_interned(*value),
+        _ => matches!(op, Op::Read { .. }),
+    }
 }
 
 fn of_sets(op: &Op) -> bool {

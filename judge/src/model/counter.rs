@@ -3,12 +3,12 @@
 use super::Model;
 use crate::history::Operation;
 use crate::special::{self, Decision};
-use crate::{Op, Ret, Value};
+use crate::{Op, Ret};
 
-/// A counter that starts at 0; amounts may be negative. A sum beyond 64 bits is not possible.
+/// A counter that starts at 0; amounts may be negative.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counter {
-    sum: i64,
+    sum: i128,
 }
 
 impl Model for Counter {
@@ -17,11 +17,11 @@ impl Model for Counter {
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         match (op, ret) {
             (Op::Add { value, .. }, None | Some(Ret::Done)) => Some(Self {
-                sum: self.sum.checked_add(*value)?,
+                sum: self.sum.checked_add(i128::from(*value))?,
             }),
             (Op::Read { .. }, None) => Some(self.clone()),
-            (Op::Read { .. }, Some(Ret::Value(Value::Int(sum)))) => {
-                (*sum == self.sum).then(|| self.clone())
+            (Op::Read { .. }, Some(Ret::Value(sum))) => {
+                (sum.as_integer() == Some(self.sum)).then(|| self.clone())
             }
             _ => None,
         }

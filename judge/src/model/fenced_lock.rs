@@ -11,7 +11,7 @@ use crate::{Op, Ret, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FencedLock {
     lock: Mutex,
-    token: Option<i64>,
+    token: Option<i128>,
 }
 
 impl Model for FencedLock {
@@ -19,11 +19,10 @@ impl Model for FencedLock {
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         let token = match (op, ret) {
-            (Op::Acquire { .. }, Some(Ret::Value(Value::Int(token))))
-                if self.token < Some(*token) =>
-            {
-                Some(*token)
+            (Op::Acquire { .. }, Some(Ret::Value(token))) if self.token < token.as_integer() => {
+                token.as_integer()
             }
+            (Op::Acquire { .. }, Some(ret)) if !Self::understands(op, ret) => self.token,
             (Op::Acquire { .. }, None) => match self.token {
                 Some(token) => Some(token.checked_add(1)?),
                 // Without a first token there is no least one.
@@ -35,6 +34,16 @@ impl Model for FencedLock {
         };
         let lock = self.lock.step(op, None)?;
         Some(Self { lock, token })
+    }
+
+    /// A string is a wrong token. Collections, keywords and the like may be a status, or hold a token under an unknown name.
+    fn understands(_op: &Op, ret: &Ret) -> bool {
+        match ret {
+            Ret::Value(token @ Value::Text(text)) => {
+                token.as_integer().is_some() || !(token.as_edn().is_some() || text.starts_with(':'))
+            }
+            _ => true,
+        }
     }
 
     fn describe(&self) -> String {

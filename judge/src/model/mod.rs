@@ -54,8 +54,8 @@ mod set;
 mod stack;
 
 pub use accounts::Accounts;
-pub(crate) use catalogue::of_registers;
 pub use catalogue::{Visitor, with};
+pub(crate) use catalogue::{of_counters, of_registers};
 pub use counter::Counter;
 pub use fenced_lock::FencedLock;
 pub use fifo_queue::FifoQueue;
@@ -87,6 +87,12 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     ///
     /// Must agree with [`Op::is_read_only`]: such an operation leaves the state as it is.
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self>;
+
+    /// Returns whether the model can use this result. A history with a result that it cannot use is not valid, and
+    /// [`check_all`](crate::check_all) names the operation.
+    fn understands(_op: &Op, _ret: &Ret) -> bool {
+        true
+    }
 
     /// The independent object that an operation concerns. Objects are judged one by one, which is exact
     /// (linearizability is local: Herlihy and Wing 1990, theorem 1). `None`: all is one object.

@@ -23,6 +23,7 @@ impl MultiRegister {
     }
 
     pub(super) fn get(&self, key: &Key) -> &Value {
+        let key = &*key.unscoped();
         match self.held.binary_search_by(|(other, _)| other.cmp(key)) {
             Ok(at) => &self.held[at].1,
             Err(_) => &Value::Nil,
@@ -30,6 +31,7 @@ impl MultiRegister {
     }
 
     pub(super) fn set(&mut self, key: &Key, value: Value) {
+        let key = &*key.unscoped();
         let place = self.held.binary_search_by(|(other, _)| other.cmp(key));
         match (place, value) {
             (Ok(at), Value::Nil) => {
@@ -80,8 +82,18 @@ impl Model for MultiRegister {
         Some(next)
     }
 
-    fn partition(_op: &Op) -> Option<Key> {
-        None
+    fn understands(_op: &Op, ret: &Ret) -> bool {
+        !matches!(ret, Ret::Txn(seen) if seen.iter().any(|seen| matches!(seen, Seen::List(_))))
+    }
+
+    /// Each of Jepsen's independent keys has registers of its own.
+    fn partition(op: &Op) -> Option<Key> {
+        match op {
+            Op::Txn { ops } => ops.first()?.key().scope(),
+            Op::ReadAll { keys } => keys.first()?.scope(),
+            Op::Transfer { from, .. } => from.scope(),
+            _ => op.key()?.scope(),
+        }
     }
 
     fn memory(&self) -> usize {

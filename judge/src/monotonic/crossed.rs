@@ -61,7 +61,7 @@ fn by_value(
         }
     }
     for mut reads in of_keys.into_values() {
-        reads.sort_unstable();
+        reads.sort_unstable_by(|a, b| a.0.cmp_numeric(b.0).then(a.1.cmp(&b.1)));
         // Behind all who saw less.
         let mut behind: Option<u32> = None;
         for same in reads.chunk_by(|a, b| a.0 == b.0) {
@@ -126,7 +126,7 @@ fn told<'a>(operations: &'a [Operation<'a>], reads: &[&Sight<'a>]) -> Case {
             let more = second
                 .seen
                 .iter()
-                .find(|(of, more)| of == key && more > less)?;
+                .find(|(of, more)| of == key && more.cmp_numeric(less).is_gt())?;
             Some((key, less, more.1))
         });
         let (one, other) = (who(operation(first)), who(operation(second)));

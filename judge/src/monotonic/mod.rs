@@ -8,7 +8,7 @@
 
 mod crossed;
 
-use crate::findings::registers::{is_on_registers, observed};
+use crate::findings::registers::{is_fully_observed, observed};
 use crate::findings::{Case, Findings, Moment, examine, moments, who};
 use crate::history::Operation;
 use crate::verdict::{Budget, Checker, Verdict};
@@ -42,7 +42,7 @@ impl Checker for Monotonic {
 
     /// What changes the values does not matter, only what is read.
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        is_on_registers(op, ret) || matches!(op, Op::Add { .. })
+        is_fully_observed(op, ret) || matches!(op, Op::Add { .. })
     }
 
     fn compares_processes_in_time(&self) -> bool {
@@ -78,20 +78,22 @@ impl Checker for Monotonic {
                 let known = before.remove(&i).unwrap_or_default();
                 for (&(key, value), known) in seen.iter().zip(known) {
                     reads += 1;
-                    if matches!(value, Value::Text(_)) {
+                    if matches!(value, Value::Text(_)) && !value.is_number() {
                         findings.add("not_a_number", || {
                             let text = format!("{} read key {key} as {value}", who(operation));
                             Case::new(text, [operation])
                         });
                         continue;
                     }
-                    if let Some((peak, by)) = known.filter(|(peak, _)| *peak > value) {
+                    if let Some((peak, by)) =
+                        known.filter(|(peak, _)| peak.cmp_numeric(value).is_gt())
+                    {
                         findings.add_weighed("went_back", distance(peak, value), || {
                             went_back(key, (peak, &operations[by]), (value, operation))
                         });
                     }
                     let peak = peaks.entry(whose(key)).or_insert((value, i));
-                    if value > peak.0 {
+                    if value.cmp_numeric(peak.0).is_gt() {
                         *peak = (value, i);
                     }
                 }
@@ -113,8 +115,8 @@ impl Checker for Monotonic {
 
 /// How far a value fell. To nil is the deepest fall.
 fn distance(peak: &Value, value: &Value) -> u128 {
-    match (peak, value) {
-        (Value::Int(peak), Value::Int(value)) => u128::from(peak.abs_diff(*value)),
+    match (peak.as_integer(), value.as_integer()) {
+        (Some(peak), Some(value)) => peak.abs_diff(value),
         _ => u128::MAX,
     }
 }

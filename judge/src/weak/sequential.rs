@@ -70,8 +70,8 @@ impl<M: Model + 'static> Checker for Sequential<M> {
         "sequential"
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        (self.owns)(op)
+    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        (self.owns)(op) && ret.is_none_or(|ret| M::understands(op, ret))
     }
 
     fn compares_processes_in_time(&self) -> bool {
@@ -109,7 +109,9 @@ impl<M: Model + 'static> Checker for Sequential<M> {
             }
         }
         if !any_succeeded {
-            worst = Verdict::unknown("no operation of this model succeeded: nothing was shown");
+            worst = crate::stats::nothing_succeeded(
+                operations.iter().any(Operation::is_ignored_nil_read),
+            );
         }
         worst.with("objects", objects.len())
     }

@@ -1,6 +1,7 @@
 //! Scans EDN.
 
 use super::{DEPTH_MAX, Part, Scanner, Span, Wrong};
+use crate::history::data::canonical_number;
 
 impl Scanner<'_, '_> {
     pub fn edn(mut self) -> Result<usize, Wrong> {
@@ -142,16 +143,14 @@ impl Scanner<'_, '_> {
         if text == "nil" {
             return Part::Nil;
         }
-        // `12N` is a whole number of any size; one that is too large for us is kept as its digits.
-        let digits = text.strip_suffix('N').filter(|digits| {
-            !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
-        });
-        match digits.unwrap_or(text).parse() {
-            Ok(number) => Part::Int(number),
-            Err(_) => Part::Word(Span {
-                end: word.end - u32::from(digits.is_some()),
-                ..word
-            }),
+        if !matches!(text.as_bytes(), [b'0'..=b'9' | b'-' | b'+', ..]) {
+            return Part::Word(word);
         }
+        // `12N`, `12M` and `12.0` are 12 as well.
+        let number = text
+            .parse()
+            .ok()
+            .or_else(|| canonical_number(text)?.parse().ok());
+        number.map_or(Part::Word(word), Part::Int)
     }
 }

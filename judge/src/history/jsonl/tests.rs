@@ -171,8 +171,8 @@ fn errors_name_the_place_and_what_was_expected() {
             r#"h.jsonl:2:48: field "value" is [1]; expected [from, to]"#,
         ),
         (
-            r#"{"process":1,"type":"invoke","f":"append","key":1,"value":1.5}"#,
-            r#"h.jsonl:2:51: field "value" is 1.5; expected a whole number"#,
+            r#"{"process":1,"type":"invoke","f":"append","key":1,"value":null}"#,
+            r#"h.jsonl:2:51: field "value" is nil; expected an element or an amount"#,
         ),
         (
             r#"{"process":1,"type":"done","f":"read"}"#,
@@ -622,16 +622,17 @@ fn numbers_beyond_our_own_name_things_and_are_not_calculated_with() {
     assert_eq!(history.events[0].op.key(), Some(&Key::from(&*name)));
     assert_eq!(
         history.events[1].phase,
-        Phase::Ok(Ret::Value((&*name).into()))
+        Phase::Ok(Ret::Value(Value::from_edn(&name)))
     );
     for (value, expected) in [
         ("9223372036854775808", "so at most 9223372036854775807"),
         ("1e30", "expected a whole number"),
     ] {
-        let line = format!("{{\"process\":0,\"type\":\"invoke\",\"f\":\"add\",\"value\":{value}}}");
+        let line =
+            format!("{{\"process\":0,\"type\":\"invoke\",\"f\":\"publish\",\"value\":{value}}}");
         let error = read(&line).unwrap_err();
         assert!(
-            error.starts_with("h.jsonl:1:40: field \"value\" is ") && error.contains(expected),
+            error.starts_with("h.jsonl:1:44: field \"value\" is ") && error.contains(expected),
             "{error}"
         );
     }

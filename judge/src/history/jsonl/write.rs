@@ -1,6 +1,6 @@
 //! Writes history files, an event at a time, cheaply enough to sit in the path of every operation.
 
-use super::super::{Event, Header, Mop, NemesisEvent, Op, Phase, Ret, Seen};
+use super::super::{Event, Header, Mop, NemesisEvent, Op, Phase, Ret, Seen, elements};
 use serde::Serialize;
 use std::io::{self, Write};
 
@@ -147,7 +147,7 @@ pub(super) fn argument(line: &mut Vec<u8>, op: &Op) {
             json(line, v);
         }
         Op::Append { value, .. } | Op::Add { value, .. } | Op::Remove { value, .. } => {
-            json(line, value);
+            json(line, elements::value(*value));
         }
         Op::Send { value: n, .. } | Op::Poll { from: n, .. } => json(line, n),
         Op::Call { text, .. } => json(line, text),
@@ -178,7 +178,7 @@ pub(super) fn argument(line: &mut Vec<u8>, op: &Op) {
 fn result(line: &mut Vec<u8>, op: &Op, ret: &Ret) {
     match (op, ret) {
         (_, Ret::Value(value)) => json(line, value),
-        (_, Ret::List(items)) => json(line, items),
+        (_, Ret::List(items)) => json(line, Elements(items)),
         (_, Ret::Map(entries)) => json(line, entries),
         (Op::Txn { ops }, Ret::Txn(seen)) => steps(line, ops, seen),
         (_, Ret::Done | Ret::Txn(_)) => text(line, "null"),
@@ -191,13 +191,22 @@ fn steps(line: &mut Vec<u8>, ops: &[Mop], seen: &[Seen]) {
         line.extend((at > 0).then_some(b','));
         match (op, seen.get(at)) {
             (Mop::Write { key, value }, _) => json(line, ("w", key, value)),
-            (Mop::Append { key, value }, _) => json(line, ("append", key, value)),
+            (Mop::Append { key, value }, _) => json(line, ("append", key, elements::value(*value))),
             (Mop::Read { key }, Some(Seen::Value(value))) => json(line, ("r", key, value)),
-            (Mop::Read { key }, Some(Seen::List(items))) => json(line, ("r", key, items)),
+            (Mop::Read { key }, Some(Seen::List(items))) => json(line, ("r", key, Elements(items))),
             (Mop::Read { key }, _) => json(line, ("r", key, ())),
         }
     }
     line.push(b']');
+}
+
+/// A list with the values that its elements stand for.
+struct Elements<'a>(&'a [i64]);
+
+impl Serialize for Elements<'_> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(|element| elements::value(*element)))
+    }
 }
 
 fn text(line: &mut Vec<u8>, text: &str) {

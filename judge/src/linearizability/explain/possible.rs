@@ -55,13 +55,19 @@ impl Possible {
         }
         if self.values.is_empty() {
             let states = self.states.join(" or ");
+            if matches!(culprit.op(), Op::Acquire { .. })
+                && self.states.iter().all(|state| state.starts_with("free, "))
+            {
+                return Some(format!(
+                    ", but tokens must grow, and the lock was {states}{more}"
+                ));
+            }
             return Some(format!(", but could only have found {states}{more}"));
         }
         let (verb, empty) = match culprit.op() {
             Op::Read { .. } => ("read", None),
             Op::Dequeue { .. } => ("dequeued", Some("found the queue empty")),
             Op::Pop { .. } => ("popped", Some("found the stack empty")),
-            Op::Acquire { .. } => ("got token", Some("got no token")),
             Op::Cas { .. } => ("succeeded from", None),
             _ => ("given", None),
         };
@@ -150,9 +156,9 @@ impl<M: Model> Linearizable<M> {
         let mut values: Vec<Value> = Vec::new();
         for value in candidates(object, culprit) {
             let ret = Ret::Value(value.clone());
-            // The output of a call is in its recording; no other can be tried.
+            // The output of a call is in its recording, and possible tokens are too many to list.
             if !values.contains(&value)
-                && !matches!(culprit.op(), Op::Call { .. })
+                && !matches!(culprit.op(), Op::Call { .. } | Op::Acquire { .. })
                 && culprit.op().returns(&ret)
                 && found.iter().any(|place| place.allows(culprit.op(), &ret))
             {
@@ -160,6 +166,15 @@ impl<M: Model> Linearizable<M> {
             }
         }
         let fits = |ret| found.iter().any(|place| place.allows(culprit.op(), ret));
+        // The candidates lack what transactions, transfers and concatenations produce.
+        let is_listed = |place: &Place<M>| {
+            values
+                .iter()
+                .any(|value| place.allows(culprit.op(), &Ret::Value(value.clone())))
+        };
+        if !found.iter().all(is_listed) {
+            values.clear();
+        }
         Possible {
             values,
             states: found.iter().map(|place| place.state.describe()).collect(),

@@ -126,9 +126,7 @@ impl<M: Model> Online<M> {
             .collect();
         let verdict = match (self.end.take(), undecided.first()) {
             (Some(verdict), _) => verdict,
-            (None, _) if !self.succeeded => {
-                Verdict::unknown("no operation of this model succeeded: nothing was shown")
-            }
+            (None, _) if !self.succeeded => crate::stats::nothing_succeeded(false),
             (None, Some((key, why))) => Verdict::unknown(format!(
                 "{} of {} objects undecided; {}: {why}",
                 undecided.len(),

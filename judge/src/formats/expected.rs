@@ -1,0 +1,107 @@
+//! What a model expects a `read` to return.
+//!
+//! Jepsen calls reads of registers, sets, lists and banks all `read`. The results usually tell them apart, but not when the
+//! server answers wrongly or always returns nil. The model settles those cases.
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Shape {
+    /// There is no model, or its parts disagree.
+    #[default]
+    Any,
+    /// One value.
+    Single,
+    /// One number, which is 0 at first.
+    Counter,
+    /// One value, or a map of several registers.
+    Registers,
+    /// One balance, or a map of all accounts.
+    Accounts,
+    /// A map of all accounts.
+    Bank,
+    /// A list or a set.
+    List,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expected {
+    pub shape: Shape,
+    /// Whether the model gives a read of nil a meaning. Knossos's registers ignore such reads.
+    pub uses_nil: bool,
+}
+
+impl Expected {
+    const UNKNOWN: Self = Self {
+        shape: Shape::Any,
+        uses_nil: false,
+    };
+
+    /// `model` is as for [`checkers_for`](crate::checkers_for), or empty.
+    pub fn new(model: &str) -> Self {
+        let parts = model.split('+').filter_map(Self::from_part);
+        let joined = parts.reduce(|a, b| Self {
+            shape: if a.shape == b.shape {
+                a.shape
+            } else {
+                Shape::Any
+            },
+            uses_nil: a.uses_nil && b.uses_nil,
+        });
+        joined.unwrap_or(Self::UNKNOWN)
+    }
+
+    /// Returns `None` for models without reads.
+    fn from_part(model: &str) -> Option<Self> {
+        let (shape, uses_nil) = match model.split(['=', ':']).next()?.trim() {
+            "sequential" | "bounded-staleness" => {
+                return Self::from_part(
+                    model.split_once(':').map_or("register", |(_, inner)| inner),
+                );
+            }
+            "register" | "cas-register" => (Shape::Single, false),
+            "multi-register" => (Shape::Registers, false),
+            "key-value" | "session" => (Shape::Single, true),
+            "counter" | "counter-bounds" | "g-counter" | "pn-counter" => (Shape::Counter, true),
+            "causal" | "long-fork" | "monotonic" | "rw-register" | "timestamped" | "transfers" => {
+                (Shape::Registers, true)
+            }
+            "linearizable-bank" => (Shape::Accounts, true),
+            "bank" => (Shape::Bank, true),
+            "broadcast" | "ledger" | "list-append" | "log" | "set" | "set-full" => {
+                (Shape::List, true)
+            }
+            "causal-reverse" => (Shape::Any, true),
+            "adya-g2" | "fenced-lock" | "fifo-queue" | "kafka" | "mutex" | "semaphore"
+            | "stack" | "total-queue" | "unique-ids" | "watch" => return None,
+            _ => return Some(Self::UNKNOWN),
+        };
+        Some(Self { shape, uses_nil })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_model_is_listed() {
+        for (model, _) in crate::MODELS {
+            assert_ne!(
+                Expected::from_part(model),
+                Some(Expected::UNKNOWN),
+                "{model}"
+            );
+        }
+    }
+
+    #[test]
+    fn joined_models_expect_only_what_they_agree_on() {
+        for (model, shape) in [
+            ("set-full=linearizable + log+mutex", Shape::List),
+            ("bounded-staleness=1s:set", Shape::List),
+            ("register+set", Shape::Any),
+            ("", Shape::Any),
+        ] {
+            assert_eq!(Expected::new(model).shape, shape, "{model}");
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Lock results that are maps, as in Jepsen's Hazelcast tests: `{:client "c1", :fence 8, :uid "a1"}`.
+
+use super::datum::Datum;
+use crate::{History, Op, ProcessId, Ret, Value};
+use rustc_hash::FxHashMap;
+
+const TOKEN_FIELDS: [&str; 4] = ["fence", "token", "fencing-token", "fencing_token"];
+const OWNER_FIELDS: [&str; 2] = ["client", "owner"];
+
+/// Returns the result of a successful acquire.
+pub fn acquired(result: Datum<'_>) -> Ret {
+    match (result, result.get("fence")) {
+        // Hazelcast's fence 0 means that there is none.
+        (Datum::Nil, _) | (_, Some(Datum::Int(0))) => Ret::Done,
+        _ => {
+            let token = TOKEN_FIELDS.iter().find_map(|field| result.get(field));
+            Ret::Value(token.unwrap_or(result).to_value())
+        }
+    }
+}
+
+/// The clients that completions name.
+#[derive(Default)]
+pub struct Owners {
+    /// By the position of the invocation.
+    of_operation: FxHashMap<usize, Value>,
+    of_process: FxHashMap<ProcessId, Value>,
+}
+
+impl Owners {
+    pub fn record(&mut self, process: ProcessId, invoked_at: usize, result: Datum<'_>) {
+        if let Some(owner) = OWNER_FIELDS.iter().find_map(|field| result.get(field)) {
+            self.of_operation.insert(invoked_at, owner.to_value());
+            self.of_process.insert(process, owner.to_value());
+        }
+    }
+
+    /// Gives each lock operation its owner. If one that may have happened has none, all owners become nil, and a note says so.
+    pub fn settle(&self, history: &mut History) -> Option<String> {
+        if self.of_operation.is_empty() {
+            return None;
+        }
+        let mut owners = Vec::new();
+        let mut anonymous = None;
+        for operation in history.operations().ok()? {
+            if !matches!(operation.op(), Op::Acquire { .. } | Op::Release { .. }) {
+                continue;
+            }
+            let owner = self.of_operation.get(&operation.invoked_at);
+            let owner = owner.or_else(|| self.of_process.get(&operation.invocation.process));
+            let has_failed = operation.failure().is_some();
+            if owner.is_none() && !has_failed {
+                anonymous.get_or_insert(operation.invocation.index);
+            }
+            owners.push((operation.invoked_at, owner));
+            owners.extend(operation.completed_at.map(|at| (at, owner)));
+        }
+        for (at, client) in owners {
+            if let Op::Acquire { owner, .. } | Op::Release { owner, .. } =
+                &mut history.events[at].op
+            {
+                *owner = client
+                    .filter(|_| anonymous.is_none())
+                    .cloned()
+                    .unwrap_or(Value::Nil);
+            }
+        }
+        anonymous.map(|index| format!("the client of the lock operation at index {index} is not known, so owners are not compared"))
+    }
+}
