@@ -104,12 +104,19 @@ pub fn xml(text: &str) -> String {
     out
 }
 
-/// For Markdown: it can't end a line or a table cell, start a tag or a heading, or make a link.
+/// For Markdown: it can't end a line or a table cell, start a tag or a heading, or make a link or emphasis.
 pub fn markdown(text: &str) -> String {
+    let text = text.replace(['\n', '\r'], " ");
+    let text = word(&text);
     let mut safe = String::with_capacity(text.len());
-    for c in word(&text.replace(['\n', '\r'], " ")).chars() {
+    for (at, c) in text.char_indices() {
+        let is_within_word = || {
+            text[..at].ends_with(char::is_alphanumeric)
+                && text[at + 1..].starts_with(char::is_alphanumeric)
+        };
         match c {
-            '|' | '\\' | '[' | ']' | '`' | '*' => safe.extend(['\\', c]),
+            '|' | '\\' | '[' | ']' | '`' | '*' | '~' => safe.extend(['\\', c]),
+            '_' if !is_within_word() => safe.extend(['\\', c]),
             '#' | '>' if safe.is_empty() => safe.extend(['\\', c]),
             '<' => safe += "&lt;",
             '&' => safe += "&amp;",

@@ -1,10 +1,10 @@
 //! Documents as Markdown, for a merge request, a wiki or the summary of a build.
 
 use super::table::titles;
-use super::words::{Look, Text};
+use super::words::{Look, Piece, Text, strong};
 use super::{Block, Card, Document, Facts, Folded, Table};
 use std::fmt::Write;
-use text::shown::{capital, markdown as escaped, markdown_code};
+use text::shown::{capital, markdown as escaped, markdown_code, xml};
 
 /// Of a longer list or table so much is shown: a build's summary takes 1 MiB for all steps together.
 const MOST: usize = 50;
@@ -19,7 +19,7 @@ impl Document {
             }
         };
         for said in &self.said {
-            text += &format!("\n{}\n", line(said));
+            text += &paragraph(said);
         }
         let facts = self.all_facts();
         text += &pairs(&facts);
@@ -34,7 +34,7 @@ impl Document {
             }
         }
         if !self.footer.is_empty() {
-            text += &format!("\n{}\n", line(&self.footer));
+            text += &paragraph(&self.footer);
         }
         text
     }
@@ -54,12 +54,16 @@ fn all<'a>(blocks: impl Iterator<Item = &'a Block>) -> String {
         }
         text += &written(block);
     }
+    if left > 0 {
+        // Only an empty line ends the HTML block of folded details.
+        text.push('\n');
+    }
     text + &more(left)
 }
 
 fn written(block: &Block) -> String {
     match block {
-        Block::Says(text) | Block::Explains(text) => format!("\n{}\n", line(text)),
+        Block::Says(text) | Block::Explains(text) => paragraph(text),
         Block::Heading(title) => format!("\n#### {}\n", escaped(title)),
         Block::Facts(facts) => pairs(facts),
         Block::Command(what, command) => run(what, command),
@@ -68,7 +72,7 @@ fn written(block: &Block) -> String {
         Block::Terms(terms) => list(
             terms
                 .iter()
-                .map(|(term, meaning)| format!("**{}**: {}", escaped(term), line(meaning))),
+                .map(|(term, meaning)| line(&(strong(term) + ": " + meaning.clone()))),
         ),
         Block::Verbatim(text) => verbatim(text),
         Block::Drawn(_, said) => list(said.iter().map(|line| escaped(line))),
@@ -78,7 +82,7 @@ fn written(block: &Block) -> String {
             let body = all(blocks.iter());
             format!(
                 "\n<details><summary>{}</summary>\n{body}\n</details>\n",
-                line(summary)
+                html(summary)
             )
         }
         Block::Card(card) => judged(card),
@@ -89,9 +93,9 @@ fn written(block: &Block) -> String {
 fn judged(card: &Card) -> String {
     let (tone, verdict) = &card.verdict;
     let mut text = format!(
-        "\n{} **{}**, {verdict}: {}\n",
+        "\n{} {}, {verdict}: {}\n",
         tone.emoji(),
-        escaped(&card.name),
+        line(&strong(&card.name)),
         line(&card.said)
     );
     if let Some(meaning) = card.meaning {
@@ -111,7 +115,10 @@ fn pairs(pairs: &Facts) -> String {
 
 fn list(items: impl ExactSizeIterator<Item = String>) -> String {
     let left = items.len().saturating_sub(MOST);
-    let shown: String = items.take(MOST).map(|item| format!("- {item}\n")).collect();
+    let shown: String = items
+        .take(MOST)
+        .map(|item| format!("- {}\n", block_start(&item)))
+        .collect();
     match shown.is_empty() {
         true => shown,
         false => format!("\n{shown}{}", more(left)),
@@ -159,7 +166,7 @@ impl Table {
         for row in self.rows.iter().take(MOST) {
             text.push('|');
             for cell in &row.cells {
-                let _ = write!(text, " {} |", line(&within_table(cell)));
+                let _ = write!(text, " {} |", inline(cell, true));
             }
             text.push('\n');
         }
@@ -170,30 +177,105 @@ impl Table {
     }
 }
 
-/// A bar would end the cell, in code too.
-fn within_table(cell: &Text) -> Text {
-    let mut cell = cell.clone();
-    let code = cell.0.iter_mut().filter(|piece| piece.look == Look::Code);
-    code.for_each(|piece| piece.text = piece.text.replace('|', "\\|"));
-    cell
+fn paragraph(text: &Text) -> String {
+    format!("\n{}\n", block_start(&line(text)))
+}
+
+/// Escapes what would turn a line at the start of a block into a list, a rule or indented code.
+fn block_start(line: &str) -> String {
+    let line = line.trim_start();
+    let (number, rest) = line.split_at(line.bytes().take_while(u8::is_ascii_digit).count());
+    let first_word = rest.split(' ').next().unwrap_or_default();
+    let is_marker = match number {
+        "" => {
+            rest.starts_with(['#', '>'])
+                || first_word == "+"
+                || rest.starts_with('-') && first_word.bytes().all(|c| c == b'-')
+        }
+        _ => matches!(first_word, "." | ")"),
+    };
+    if is_marker {
+        format!("{number}\\{rest}")
+    } else {
+        line.to_owned()
+    }
+}
+
+fn is_bold(piece: &Piece) -> bool {
+    matches!(piece.look, Look::Strong | Look::Bad | Look::Badge(_))
+}
+
+/// Renders text for the inside of an HTML block, where Markdown is not interpreted.
+fn html(text: &Text) -> String {
+    let pieces = text.0.iter().map(|piece| {
+        let plain = xml(&piece.text);
+        match piece.look {
+            Look::Code => format!("<code>{plain}</code>"),
+            Look::Below => format!(", {plain}"),
+            _ if is_bold(piece) => format!("<strong>{plain}</strong>"),
+            _ => plain,
+        }
+    });
+    pieces.collect()
 }
 
 fn line(text: &Text) -> String {
+    inline(text, false)
+}
+
+fn inline(text: &Text, is_in_table: bool) -> String {
     let mut line = String::new();
-    for piece in &text.0 {
+    let mut pieces = text
+        .0
+        .iter()
+        .filter(|piece| !piece.text.is_empty())
+        .peekable();
+    while let Some(piece) = pieces.next() {
         let plain = escaped(&piece.text);
         let said = match piece.look {
-            _ if piece.text.is_empty() => continue,
+            // Two code spans that touch would be read as one.
+            Look::Code if line.ends_with('`') => format!("<code>{plain}</code>"),
+            // A bar would end the cell, in code too.
+            Look::Code if is_in_table => {
+                format!("`{}`", markdown_code(&piece.text).replace('|', "\\|"))
+            }
             Look::Code => format!("`{}`", markdown_code(&piece.text)),
-            Look::Strong | Look::Bad | Look::Badge(_) => format!("**{plain}**"),
             Look::Below if !line.is_empty() => format!(", {plain}"),
-            Look::Plain | Look::Good | Look::Below => plain,
+            _ if is_bold(piece) => bold(&line, &plain, pieces.peek().copied()),
+            _ => plain,
         };
         // Places within a document are not found by their names everywhere.
-        line += &match piece.link.as_deref().filter(|link| !link.starts_with('#')) {
-            Some(file) => format!("[{said}]({file})"),
-            None => said,
-        };
+        match piece.link.as_deref().filter(|link| !link.starts_with('#')) {
+            Some(file) => {
+                // `![` would start an image.
+                if line.ends_with('!') {
+                    line.insert(line.len() - 1, '\\');
+                }
+                line += &format!("[{said}]({file})");
+            }
+            None => line += &said,
+        }
     }
     line
+}
+
+/// CommonMark (section 6.2) takes `**` for emphasis only if it touches the text and is not squeezed between punctuation and a
+/// word. So spaces move outside, and text that touches its neighbours gets an HTML tag.
+fn bold(before: &str, text: &str, next: Option<&Piece>) -> String {
+    let inner = text.trim();
+    if inner.is_empty() {
+        return text.to_owned();
+    }
+    let leading = &text[..text.len() - text.trim_start().len()];
+    let trailing = &text[text.trim_end().len()..];
+    let opens = !leading.is_empty() || before.is_empty() || before.ends_with([' ', '(']);
+    let closes = !trailing.is_empty()
+        || next.is_none_or(|next| {
+            next.text.starts_with([' ', ':', ',', '.', ';', ')']) && !is_bold(next)
+        });
+    if opens && closes {
+        format!("{leading}**{inner}**{trailing}")
+    } else {
+        format!("{leading}<strong>{inner}</strong>{trailing}")
+    }
 }

@@ -73,3 +73,85 @@ fn links_lead_below_the_folder_of_the_document_only() {
         assert!(!form.contains("../"), "{form}");
     }
 }
+
+/// Returns the visible characters of Markdown as a CommonMark parser with GitHub's extensions reads them, and those in bold.
+/// Panics at any structure that documents are not meant to have.
+fn parsed(markdown: &str) -> (String, String) {
+    use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+    let (mut all, mut bold, mut is_bold) = (String::new(), String::new(), false);
+    let mut lists = 0;
+    for event in Parser::new_ext(
+        markdown,
+        Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH,
+    ) {
+        match event {
+            Event::Text(text) | Event::Code(text) => {
+                all += &text;
+                bold += if is_bold { &text } else { "" };
+            }
+            Event::Start(Tag::Strong) => is_bold = true,
+            Event::End(TagEnd::Strong) => is_bold = false,
+            Event::InlineHtml(tag) if tag.ends_with("strong>") => is_bold = &*tag == "<strong>",
+            Event::InlineHtml(tag) if tag.ends_with("code>") => {}
+            Event::Start(Tag::List(None)) if lists == 0 => lists += 1,
+            Event::Start(Tag::Paragraph | Tag::Heading { .. } | Tag::Item | Tag::Link { .. })
+            | Event::Start(Tag::Table(_) | Tag::TableHead | Tag::TableRow | Tag::TableCell)
+            | Event::End(_) => {}
+            other => panic!("{other:?} in {markdown}"),
+        }
+    }
+    (all.replace(' ', ""), bold.replace(' ', ""))
+}
+
+#[test]
+fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
+    let words = [
+        "[store] ", "a", " b", "(c)", " ", "_d_", "e_f", "~~g~~", "*", "- h", "1. i", "---",
+        "    j", " # k", "<l>&amp;", "m!", "n|o",
+    ];
+    let looks: [fn(&'static str) -> Text; 4] =
+        [Text::from, strong, code, |text| link(text, "a.html")];
+    let pieces = Vec::from_iter(words.iter().flat_map(|word| looks.map(|look| look(word))));
+    for (first, second) in itertools::iproduct!(&pieces, &pieces) {
+        let text = first.clone() + second.clone();
+        let visible = |only_bold: bool| {
+            let pieces = text
+                .0
+                .iter()
+                .filter(|piece| !only_bold || piece.look == Look::Strong);
+            String::from_iter(pieces.map(|piece| piece.text.replace(' ', "")))
+        };
+        let section = Section::new("a", "")
+            .say(Block::List(vec![text.clone()]))
+            .say(Rows::of([&text]).text("", |text| Text::clone(text)));
+        let document = Document {
+            said: vec![text.clone()],
+            sections: vec![section],
+            ..Document::default()
+        };
+        let (markdown, meant) = (document.markdown(), (visible(false), visible(true)));
+        let (all, bold) = parsed(&markdown);
+        // A column of blanks may be left out.
+        if !meant.0.is_empty() {
+            assert_eq!(
+                (all, bold),
+                (meant.0.repeat(3), meant.1.repeat(3)),
+                "{markdown}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_summary_of_folded_details_is_html_because_markdown_is_not_read_there() {
+    let folded = Block::Folded(Folded {
+        summary: strong("[a]") + code("<b>"),
+        ..Folded::default()
+    });
+    let document = Document {
+        sections: vec![Section::new("a", "A").say(folded)],
+        ..Document::default()
+    };
+    let summary = "<summary><strong>[a]</strong><code>&lt;b&gt;</code></summary>";
+    assert!(document.markdown().contains(summary));
+}
