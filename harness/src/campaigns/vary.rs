@@ -91,8 +91,8 @@ fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
             "neither a setting of {system} nor a field of the base"
         ))
     };
-    let parsed =
-        serde_yaml::from_str(value).map_err(|error| failed(format!("{value}: {error}")))?;
+    let parsed = text::yaml::parse(value, &text::shown::short(value, 80))
+        .map_err(|error| failed(error.to_string()))?;
     let mut fields = serde_yaml::to_value(&*spec)?;
     if !fields
         .as_mapping_mut()

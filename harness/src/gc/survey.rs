@@ -176,7 +176,7 @@ fn started(folder: &Path) -> Option<Option<Timestamp>> {
     }
     let text = fs::read_to_string(spec).ok()?;
     // As loosely as possible: other versions have other fields.
-    let value: serde_yaml::Value = serde_yaml::from_str(&text).ok()?;
+    let value: serde_yaml::Value = text::yaml::parse(&text, "spec.yaml").ok()?;
     let ours = value.get("spec")?.get("workloads").is_some() && value.get("argv").is_some();
     let run = value
         .get("run")

@@ -2,6 +2,8 @@
 //!
 //! A name that stands twice in one map is refused wherever it is: of two values, nobody knows which one was meant.
 
+mod events;
+mod limits;
 mod walk;
 mod words;
 
@@ -54,9 +56,13 @@ pub fn parse<T: DeserializeOwned>(text: &str, origin: &str) -> Result<T, Error> 
 }
 
 impl<'a> Document<'a> {
-    /// Checks that it is YAML in which no name stands twice.
+    /// Checks that the text is YAML, stays within the size limits, and has no duplicate keys.
     pub fn new(text: &'a str, origin: &'a str) -> Result<Self, Error> {
         let document = Self { text, origin };
+        limits::check(text).map_err(|(place, problem)| Error {
+            place,
+            ..document.refuse(&[], problem)
+        })?;
         walk::check(text).map_err(|error| document.error(&error))?;
         Ok(document)
     }
