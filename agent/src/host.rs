@@ -82,7 +82,7 @@ impl Host {
                 self.spawner.signal(&process, signal)?;
                 Ok(AgentAnswer::Done)
             }
-            Ask::State { process } => Ok(AgentAnswer::State(process::stat::state(&process))),
+            Ask::State { process } => Ok(AgentAnswer::State(process::state(&process))),
             Ask::AwaitState {
                 process,
                 state,

@@ -21,6 +21,8 @@ pub fn remove_folder(path: &Path) -> Result<()> {
 
 /// Bytes of a file, so many at most, from an offset on; without one its last.
 pub fn read(path: &Path, offset: Option<u64>, most: u64) -> Result<Vec<u8>> {
+    // The file may be the log of a running program.
+    crate::process::output::flush();
     let read = || {
         let mut file = File::open(path)?;
         let offset = match offset {

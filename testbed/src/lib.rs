@@ -227,7 +227,7 @@ pub trait Node: Send + Sync {
     // this machine are where their ids and paths say.
 
     async fn state(&self, process: &Process) -> Result<ProcessState> {
-        Ok(process::stat::state(process))
+        Ok(process::state(process))
     }
     /// Waits until the process is in `state`; an error after `limit`. Returns when it was seen to be.
     async fn await_state(

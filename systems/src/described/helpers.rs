@@ -17,6 +17,9 @@ setpriv --pdeathsig KILL -- "$@"; code=$?
 read now rest < /proc/uptime; printf " %s %s" $now $code >> "$0"
 sleep 1; done"#;
 
+/// Stands between a helper and its log, which `> /dev/stdout` would otherwise truncate. It exits when the helper has.
+const APPEND: &str = "(trap '' TERM; exec cat)";
+
 /// A helper that fails so often in a row, soon after its start, can't run.
 const FAILURES: usize = 3;
 
@@ -25,7 +28,7 @@ pub fn keep(dir: &Path, name: &str, words: &[String]) -> String {
     let file = |kind| quoted(&dir.join(format!("{name}.{kind}")).display().to_string());
     let words = command(words.iter().map(String::as_str));
     format!(
-        "{TIED} /bin/sh -c '{KEPT}' {} {words} >> {} 2>&1 &\n",
+        "{TIED} /bin/sh -c '{KEPT}' {} {words} 2>&1 | {APPEND} >> {} &\n",
         file("starts"),
         file("log")
     )
@@ -113,6 +116,17 @@ fn failing(starts: &str, now: f64, start: f64) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_helper_that_redirects_to_dev_stdout_does_not_truncate_its_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let helper = ["sh", "-c", "echo a; echo b > /dev/stdout; kill $PPID"].map(String::from);
+        let script = super::keep(dir.path(), "h", &helper) + "wait";
+        let mut shell = std::process::Command::new("sh");
+        assert!(shell.args(["-c", &script]).status().unwrap().success());
+        let log = std::fs::read_to_string(dir.path().join("h.log")).unwrap();
+        assert_eq!(log, "a\nb\n");
+    }
+
     #[test]
     fn a_helper_fails_if_it_keeps_ending_badly_and_has_not_recovered() {
         let at = |starts, now| super::failing(starts, now, 15.0);

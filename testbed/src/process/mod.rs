@@ -9,7 +9,7 @@
 //! What a server has detached from its group is signalled too (`family`), except by an order to end in an orderly way.
 //! What it leaves behind when this process is killed is ended by `orphans`.
 //!
-//! Look next at [`stat`] (what `/proc` says), `child` and `inherit` (what happens between fork and exec) and `foreign`
+//! Look next at [`stat`] (what `/proc` says), `output` (logs), `child` and `inherit` (what happens between fork and exec) and `foreign`
 //! (what was started by another).
 
 mod child;
@@ -18,12 +18,14 @@ mod family;
 mod foreign;
 mod inherit;
 mod orphans;
+pub(crate) mod output;
 pub mod stat;
 pub mod usage;
 
 pub(crate) use confine::Confinement;
 pub use foreign::end_foreign;
 pub use inherit::close_files_on_exec;
+pub use output::log_pipe;
 pub use stat::boot;
 
 use crate::files::{at, make_folder};
@@ -34,8 +36,7 @@ use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
 use nix::unistd::Pid;
 use orphans::Orphans;
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
@@ -134,6 +135,7 @@ impl Spawner {
     pub fn signal(&self, process: &Process, signal: Signal) -> Result<()> {
         let live = lock(&self.children.live);
         if live.get(&process.pid) != Some(process) || stat::state(process) == ProcessState::Gone {
+            output::flush();
             return Err(Error::Gone(process.clone()));
         }
         let group = Pid::from_raw(process.pid);
@@ -174,6 +176,7 @@ impl Spawner {
             let left = self.children.kill();
             if left.is_empty() {
                 self.orphans.iter().for_each(Orphans::end);
+                output::flush();
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -192,6 +195,7 @@ impl Drop for Spawner {
         self.children.kill();
         let all_reaped = || lock(&self.children.live).is_empty();
         within(Duration::from_secs(2), STATE_POLL, all_reaped);
+        output::flush();
     }
 }
 
@@ -220,7 +224,16 @@ impl Children {
     }
 }
 
-/// Waits until the process is in `state`, as [`stat::state`] sees it, and returns when that was; an error after `limit`.
+/// Returns the state of a process. If it is gone, its log is complete.
+pub fn state(process: &Process) -> ProcessState {
+    let state = stat::state(process);
+    if state == ProcessState::Gone {
+        output::flush();
+    }
+    state
+}
+
+/// Waits until the process is in `state`, as [`state()`] sees it, and returns when that was; an error after `limit`.
 pub async fn await_state(
     process: &Process,
     state: ProcessState,
@@ -228,7 +241,7 @@ pub async fn await_state(
 ) -> Result<std::time::Instant> {
     let deadline = Instant::now() + limit;
     loop {
-        let now = stat::state(process);
+        let now = self::state(process);
         if now == state {
             return Ok(std::time::Instant::now());
         }
@@ -258,7 +271,7 @@ fn command(place: &Workplace, program: &Program) -> Result<Command> {
     make_folder(&place.dir)?;
     // The program is started in another folder than this process is in.
     let path = std::path::absolute(&program.path).map_err(at(&program.path))?;
-    let log = open_log(&program.log)?;
+    let log = log_pipe(&program.log)?;
     let errors = log.try_clone().map_err(at(&program.log))?;
     let mut command = Command::new(path);
     command
@@ -272,17 +285,6 @@ fn command(place: &Workplace, program: &Program) -> Result<Command> {
     close_files_on_exec(&mut command);
     child::tie_to_parent(&mut command, place.confinement.clone());
     Ok(command)
-}
-
-fn open_log(path: &Path) -> Result<std::fs::File> {
-    if let Some(folder) = path.parent() {
-        make_folder(folder)?;
-    }
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(path)
-        .map_err(at(path))
 }
 
 /// Runs on the spawner's thread.
