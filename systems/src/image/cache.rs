@@ -62,11 +62,17 @@ impl Image {
         let work = name.with_extension("part");
         tree::remove(&work)?;
         fs::create_dir(&work)?;
+        // This outlives a failed pull, so that the next one resumes.
+        let downloads = name.with_extension("downloads");
         // A pull has a runtime of its own, which can't be on a thread of the caller's.
-        let added =
-            std::thread::scope(|scope| scope.spawn(|| add(source, &cache, &work, tell)).join());
+        let added = std::thread::scope(|scope| {
+            scope
+                .spawn(|| add(source, &cache, &work, &downloads, tell))
+                .join()
+        });
         tree::remove(&work)?;
         let (id, digest) = added.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        tree::remove(&downloads)?;
         let note = Note { stamp, id, digest };
         fs::write(&name, serde_json::to_vec(&note)?)?;
         let image = Self::cached(&cache, &note)?;
@@ -123,9 +129,10 @@ fn add(
     source: &Source,
     cache: &Path,
     work: &Path,
+    downloads: &Path,
     tell: &dyn Fn(&str),
 ) -> io::Result<(String, Option<String>)> {
-    let (store, manifest): (Box<dyn Store>, Manifest) = match source {
+    let (store, manifest): (Box<dyn Store + '_>, Manifest) = match source {
         Source::Folder(path) if !path.is_dir() => {
             return Err(io::Error::other(
                 "it is no folder; an archive is named by `image`",
@@ -162,7 +169,7 @@ fn add(
             (Box::new(folder), manifest)
         }
         Source::Registry(name) => {
-            let registry = Registry::of(name, work)?;
+            let registry = Registry::new(name, downloads, tell)?;
             tell(&format!("pulling it from {}", registry.name.host));
             let manifest = manifest::follow(&registry, &registry.name.reference)?;
             (Box::new(registry), manifest)
