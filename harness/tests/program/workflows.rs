@@ -4,12 +4,22 @@
 use crate::workplace::Workplace;
 use serde_yaml::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
 /// Red every night.
 const SUITE: &str = "{name: nightly, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}],
     defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
+
+/// Stands in for `sudo` and `gh`. It records its calls, and serves the directory `artifact` as that of run 1.
+const STUB: &str = r#"#!/bin/sh
+echo "${0##*/} $*" >> calls
+case "$*" in
+"run list "*) echo 2 1 ;;
+"run download 1 --name nightly-state --dir "*) test -d artifact && mkdir -p "$7" && cp artifact/* "$7" ;;
+"run download "*) exit 1 ;;
+esac"#;
 
 fn workflow(heading: &str) -> Value {
     let (_, section) = include_str!("../../../docs/nightly.md")
@@ -27,29 +37,41 @@ fn texts(list: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// `always`: what runs after a failure too.
-fn two_nights(script: &[&str], always: &[&str], cache: &str, published: &[&str]) {
+/// Runs the steps of one job in `place`. `always`: what runs after a failure too.
+fn night(place: &Path, script: &[&str], always: &[&str]) {
     let programs = Path::new(env!("CARGO_BIN_EXE_shakedown")).parent().unwrap();
+    fs::create_dir(place.join("suites")).unwrap();
+    fs::write(place.join("suites/nightly.yaml"), SUITE).unwrap();
+    let stubs = place.join("stubs");
+    fs::create_dir(&stubs).unwrap();
+    for name in ["sudo", "gh"] {
+        fs::write(stubs.join(name), STUB).unwrap();
+        fs::set_permissions(stubs.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let path = format!("{}:{}:/usr/bin:/bin", stubs.display(), programs.display());
+    for (lines, code) in [(script, 3), (always, 0)] {
+        let output = Command::new("bash")
+            .args(["-eo", "pipefail", "-c", &lines.join("\n")])
+            .current_dir(place)
+            .env_clear()
+            .envs([
+                ("PATH", &*path),
+                ("NIGHT", "10s"),
+                ("PREVIOUS", "nightly-1"),
+            ])
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
+}
+
+/// Returns the directory of the second night.
+fn two_nights(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -> Workplace {
     let places = [Workplace::new(), Workplace::new()];
     let [first, second] = [0, 1].map(|night| places[night].dir.path());
-    for place in [first, second] {
-        fs::create_dir(place.join("suites")).unwrap();
-        fs::write(place.join("suites/nightly.yaml"), SUITE).unwrap();
-        if place == second {
-            fs::rename(first.join(cache), second.join(cache)).unwrap();
-        }
-        for (lines, code) in [(script, 3), (always, 0)] {
-            let output = Command::new("bash")
-                .args(["-eo", "pipefail", "-c", &lines.join("\n")])
-                .current_dir(place)
-                .env_clear()
-                .env("PATH", format!("{}:/usr/bin:/bin", programs.display()))
-                .env("NIGHT", "10s")
-                .output()
-                .unwrap();
-            assert_eq!(output.status.code(), Some(code), "{output:?}");
-        }
-    }
+    night(first, script, always);
+    fs::rename(first.join(cache), second.join(cache)).unwrap();
+    night(second, script, always);
     assert!(published.contains(&"junit.xml") && published.contains(&"public"));
     for place in [first, second] {
         let junit = fs::read_to_string(place.join("junit.xml")).unwrap();
@@ -67,10 +89,12 @@ fn two_nights(script: &[&str], always: &[&str], cache: &str, published: &[&str])
     for link in links {
         assert!(second.join("public").join(link).exists(), "{link}");
     }
+    let [_, second] = places;
+    second
 }
 
 #[test]
-fn that_for_github_keeps_and_publishes_red_nights() {
+fn that_for_github_allows_namespaces_publishes_red_nights_and_survives_an_eviction() {
     let workflow = workflow("## On GitHub");
     let steps = workflow["jobs"]["nightly"]["steps"].as_sequence().unwrap();
     let of = |always: bool| {
@@ -80,7 +104,7 @@ fn that_for_github_keeps_and_publishes_red_nights() {
     };
     let commands = |always| Vec::from_iter(of(always).filter_map(|step| step["run"].as_str()));
     let path = |always, action: &str| {
-        let step = of(always).find(|step| {
+        let step = of(always).rfind(|step| {
             step["uses"]
                 .as_str()
                 .is_some_and(|uses| uses.contains(action))
@@ -89,11 +113,36 @@ fn that_for_github_keeps_and_publishes_red_nights() {
     };
     let cache = path(true, "cache/save");
     assert_eq!(cache, path(false, "cache/restore"));
-    two_nights(
+    let second = two_nights(
         &commands(false),
         &commands(true),
         cache,
         &Vec::from_iter(path(true, "upload-artifact").lines()),
+    );
+    let calls = fs::read_to_string(second.dir.path().join("calls")).unwrap();
+    let allow = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n";
+    assert!(calls.starts_with(allow), "{calls}");
+    assert!(calls.ends_with("gh cache delete nightly-1\n"), "{calls}");
+
+    // The cache is evicted before the third night.
+    let state = of(true).find(|step| step["with"]["name"] == "nightly-state");
+    let state = state.unwrap()["with"]["path"].as_str().unwrap();
+    let third = Workplace::new();
+    let artifact = third.dir.path().join("artifact");
+    let upload = Command::new("sh")
+        .args(["-c", &format!("mkdir \"$0\" && cp {state} \"$0\"")])
+        .arg(artifact)
+        .current_dir(second.dir.path())
+        .status();
+    assert!(upload.unwrap().success());
+    night(third.dir.path(), &commands(false), &commands(true));
+    let history = |place: &Workplace| {
+        fs::read_to_string(place.dir.path().join("runs/suites/nightly/history.jsonl")).unwrap()
+    };
+    let (before, after) = (history(&second), history(&third));
+    assert!(
+        after.starts_with(&before) && after.len() > before.len(),
+        "{after}"
     );
 }
 
