@@ -289,9 +289,15 @@ fn copy_once(from: &Path, to: &Path) -> io::Result<()> {
     if to.exists() {
         return Ok(());
     }
+    let parent = to.parent().unwrap_or(to);
+    fs::create_dir_all(parent)?;
+    // Nodes that share a mount may get here at the same time.
+    let lock = File::open(parent.join("."))?;
+    if lock.lock().is_ok() && to.exists() {
+        return Ok(());
+    }
     let part = to.with_added_extension("part");
     tree::remove(&part)?;
-    fs::create_dir_all(to.parent().unwrap_or(to))?;
     let mut copy = Command::new("cp");
     copy.args(["-RH", "--preserve=timestamps,links", "--reflink=auto", "--"]);
     match copy.arg(from).arg(&part).status()?.success() {

@@ -77,6 +77,40 @@ fn the_cluster_of_a_compose_file_runs_as_its_image_says() {
     );
 }
 
+#[test]
+fn services_that_differ_keep_their_names_commands_and_shared_volume() {
+    if let Some(why) = testbed::disk::unavailable() {
+        return skip(&why);
+    }
+    let _turn = turn();
+    let Some(place) = with_etcd() else { return };
+    // The second server starts only under its own host name, and after the third has written to the shared volume.
+    let second = "  db-b:
+    hostname: second
+    entrypoint: [sh, -c, 'until test -e /opt/mark; do sleep 1; done; test $$HOSTNAME = second && exec server']
+";
+    let third = "  db-c:\n    entrypoint: [sh, -c, ': > /opt/mark; exec server']\n";
+    let compose = sh(&place, "cat compose.yaml")
+        .replace("  db-b:\n", second)
+        .replace("  db-c:\n", third)
+        .replace("volumes: [", "volumes: ['all:/opt', ");
+    place.write("compose.yaml", &compose);
+    let (code, _, errors) =
+        place.run(&["system", "new", "fixed.yaml", "--compose", "compose.yaml"]);
+    assert_eq!(code, 0, "{errors}");
+    sh(
+        &place,
+        "sed -i 's/^server:/&\\n  answers-within: 60s/' fixed.yaml",
+    );
+    let (code, output, errors) = place.run(&["system", "try", "fixed.yaml"]);
+    assert_eq!(code, 0, "{output}{errors}");
+    let (code, output, errors) = place.run(&["system", "try", "fixed.yaml", "--nodes", "2"]);
+    assert!(
+        code != 0 && format!("{output}{errors}").contains("use --nodes 3"),
+        "{output}{errors}"
+    );
+}
+
 /// Serves the layout `db` to those who fetch a token first, as public registries do.
 fn registry(place: &Workplace, runtime: &tokio::runtime::Runtime) -> String {
     let listener = runtime

@@ -3,6 +3,7 @@
 use super::answer::ServerAnswer;
 use super::description::Description;
 use super::installation::Installation;
+use super::nodes;
 use super::on_node::OnNode;
 use super::status::{Told, Words};
 use crate::{Error, Result, ServerStatus, data_folder};
@@ -17,6 +18,7 @@ use testbed::{Environment, NodeId};
 pub struct Deployment {
     pub(super) description: &'static Description,
     pub(super) installation: Arc<Installation>,
+    pub(super) nodes: Arc<nodes::Section>,
     /// Of servers that are started from now on.
     pub(super) settings: Arc<Mutex<BTreeMap<String, String>>>,
     pub(super) state: Arc<Mutex<State>>,
@@ -48,12 +50,23 @@ impl Deployment {
             description,
             settings: Arc::new(Mutex::new(settings)),
             installation: Arc::default(),
+            nodes: Arc::new(description.extensions().nodes),
             state: Arc::default(),
         }
     }
 
     /// A new cluster on these nodes.
     pub async fn begin(&self, env: Arc<dyn Environment>) -> Result<()> {
+        if let Some(count) = self
+            .nodes
+            .required_count()
+            .filter(|count| *count != env.nodes().len())
+        {
+            return Err(Error::Setting(format!(
+                "{}: the section `nodes` fixes the size of the cluster; use --nodes {count}",
+                self.description.system
+            )));
+        }
         self.installation
             .bring(self.description, env.nodes())
             .await?;

@@ -1,6 +1,7 @@
 //! How a store's programs come to its nodes: from an image or as they are installed, on this machine or on others.
 
 use super::description::{Description, User};
+use super::nodes::Resolved;
 use super::placeholders::StaticNames;
 use super::programs;
 use super::template::fill_all;
@@ -347,7 +348,17 @@ fn foreign(image: &Image) -> Option<&str> {
 }
 
 fn check_programs(description: &Description, image: &Image) -> Result<()> {
-    let server = &description.server;
+    let nodes = description.extensions().nodes;
+    let mut servers =
+        (0..nodes.0.len().max(1)).map(|index| nodes.resolve(&description.server, index));
+    servers.try_for_each(|server| check_programs_of_node(description, image, &server))
+}
+
+fn check_programs_of_node(
+    description: &Description,
+    image: &Image,
+    server: &Resolved,
+) -> Result<()> {
     let plain = |words: &Vec<_>| {
         Vec::from_iter(
             words
@@ -357,7 +368,7 @@ fn check_programs(description: &Description, image: &Image) -> Result<()> {
     };
     let start = image
         .defaults
-        .command(server.entrypoint.as_ref().map(plain), plain(&server.start));
+        .command(server.entrypoint.map(plain), plain(server.start));
     if start.first().is_none_or(|word| word.starts_with('-')) {
         return Err(
             description.of_image("it names no program, so `server.start` must begin with one")

@@ -31,6 +31,7 @@ mod installation;
 mod jar;
 mod lines;
 mod members;
+mod nodes;
 mod on_node;
 pub mod operations;
 mod placed;
@@ -330,7 +331,8 @@ impl System for Described {
         self.deployment.begin(env.clone()).await?;
         if let Some(folder) = env.client_folder() {
             self.clients.begin(folder, &self.deployment)?;
-            self.clients.place(folder, env.as_ref());
+            self.clients
+                .place(folder, self.deployment.nodes.hosts(env.as_ref()));
         }
         Ok(())
     }

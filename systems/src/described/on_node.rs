@@ -3,6 +3,7 @@
 use super::answer::ServerAnswer;
 use super::deployment::Deployment;
 use super::description::{Addresses, Of, User};
+use super::nodes;
 use super::programs::{find, search_path};
 use super::template::{Name, Names, Template};
 use crate::maelstrom;
@@ -198,13 +199,22 @@ impl OnNode {
         words
     }
 
+    /// Returns the command, variables and mounts of this node's server.
+    pub(super) fn resolved(&self) -> nodes::Resolved<'_> {
+        let server = &self.deployment.description.server;
+        self.deployment.nodes.resolve(server, self.number - 1)
+    }
+
     /// Those of the description.
     pub(super) fn variables(&self) -> Result<Vec<(String, String)>> {
-        let server = &self.deployment.description.server;
-        let own = server.environment.iter().map(|(name, value)| {
-            let value = self.fill(value, "server.environment")?;
-            Ok((name.clone(), value))
-        });
+        let own = self
+            .resolved()
+            .environment
+            .into_iter()
+            .map(|(name, value)| {
+                let value = self.fill(value, "server.environment")?;
+                Ok((name.clone(), value))
+            });
         own.collect()
     }
 
@@ -325,6 +335,9 @@ impl Names for OnNode {
         let of_procedure = self.values.get(name.name.as_str()).cloned();
         if let Some(value) = of_procedure.or_else(|| self.other_node(name)) {
             return Some(value.into());
+        }
+        if let (Some(index), None) = (nodes::address_index(&name.name), name.port) {
+            return Some(self.env.nodes().get(index)?.addr().to_string().into());
         }
         Some(match (name.name.as_str(), name.port) {
             ("node", None) => self.node.id().as_str().into(),

@@ -52,8 +52,9 @@ impl OnNode {
             .brought(self.node.id())
             .root
             .unwrap_or(container.root);
-        container.hostname = self.node.id().to_string();
-        container.hosts = hosts(self.env.as_ref());
+        let hostname = self.deployment.nodes.hostname(self.number - 1).cloned();
+        container.hostname = hostname.unwrap_or_else(|| self.node.id().to_string());
+        container.hosts = self.deployment.nodes.hosts(self.env.as_ref());
         container.visible = installation
             .files
             .iter()
@@ -74,7 +75,7 @@ impl OnNode {
     fn mounts<'a>(&self, volumes: impl Iterator<Item = &'a String>) -> Result<Vec<Mount>> {
         let (description, dir) = (self.deployment.description, self.node.dir());
         let flat = |inside: &str| format!("volume-{}", inside.trim_matches('/').replace('/', "-"));
-        let named = &description.server.mounts;
+        let named = self.resolved().mounts;
         let volumes = volumes.filter(|inside| {
             !named
                 .keys()
@@ -119,7 +120,7 @@ impl OnNode {
             });
             Result::Ok(Vec::from_iter(whole))
         };
-        let mut start = words(&description.server.start, "server.start")?;
+        let mut start = words(self.resolved().start, "server.start")?;
         let Some(image) = &installation.image else {
             let brought = installation
                 .files
@@ -130,10 +131,9 @@ impl OnNode {
             }
             return self.placed(start, None);
         };
-        let entrypoint = description
-            .server
+        let entrypoint = self
+            .resolved()
             .entrypoint
-            .as_deref()
             .map(|own| words(own, "server.entrypoint"));
         let workdir = description
             .image
@@ -173,12 +173,4 @@ impl OnNode {
         };
         Some(String::from_utf8_lossy(&bytes.ok()?).into_owned())
     }
-}
-
-/// The names of all nodes, for `/etc/hosts`.
-pub(super) fn hosts(env: &dyn testbed::Environment) -> Vec<(std::net::IpAddr, String)> {
-    env.nodes()
-        .iter()
-        .map(|node| (node.addr(), node.id().to_string()))
-        .collect()
 }

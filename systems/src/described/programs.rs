@@ -1,6 +1,7 @@
 //! Which programs and files a description names, and where they are on this machine.
 
 use super::description::{Description, Settings};
+use super::nodes;
 use super::placeholders::StaticNames;
 use super::template::{Name, Names, Template, fill_all};
 use crate::{Error, Result};
@@ -110,13 +111,15 @@ pub fn of_nodes(
 ) -> Result<BTreeSet<PathBuf>> {
     let server = &description.server;
     let procedures = procedure_commands(description);
+    let nodes = description.extensions().nodes;
     let texts = commands(description)
         .chain(&procedures)
         .flatten()
         .chain(server.texts_on_node())
+        .chain(nodes.0.iter().flat_map(nodes::Entry::templates))
         .chain(&server.jar);
     let mut files = own_files(description, settings, texts.chain(server.mounts.values()));
-    let mounted = server.mounts.values().map(|path| outline(path, settings));
+    let mounted = mount_sources(description, settings).into_iter();
     let mounted = mounted.filter(|path| !path.starts_with('/') && !path.contains(char::is_control));
     for path in mounted.chain(
         server
@@ -135,6 +138,14 @@ pub fn of_nodes(
         files.insert(whole);
     }
     Ok(files)
+}
+
+/// Returns the [`outline`] of everything that any node mounts.
+fn mount_sources(description: &Description, settings: &BTreeMap<String, String>) -> Vec<String> {
+    let nodes = description.extensions().nodes;
+    let of_nodes = nodes.0.iter().flat_map(|entry| entry.mounts.values());
+    let sources = description.server.mounts.values().chain(of_nodes);
+    sources.map(|path| outline(path, settings)).collect()
 }
 
 /// Those that these texts name.
@@ -228,11 +239,7 @@ pub fn named_files(
         files.extend(parts.filter(is_file).map(PathBuf::from));
     }
     if description.image_name().is_some() {
-        let mounted = description
-            .server
-            .mounts
-            .values()
-            .map(|path| outline(path, settings));
+        let mounted = mount_sources(description, settings).into_iter();
         files.extend(
             mounted
                 .filter(|path| beside(description, path).is_some())

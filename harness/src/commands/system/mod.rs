@@ -146,6 +146,10 @@ mod tests {
                 "/$defs/upkeep/properties",
                 "{upkeep: {a: {nothing: 1}}}".into(),
             ),
+            (
+                "/properties/nodes/items/properties",
+                "{system: a, nodes: [{nothing: 1}]}".into(),
+            ),
             ("/$defs/client/properties", "{client: {nothing: 1}}".into()),
             (
                 "/properties/maelstrom/properties",

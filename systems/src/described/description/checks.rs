@@ -3,8 +3,8 @@
 use super::{Addresses, Ask, Description, Extensions, Nothing, Of, Template};
 use crate::described::answer::Place;
 use crate::described::operations::KNOWN;
-use crate::described::steps;
 use crate::described::template::{Check, Name};
+use crate::described::{nodes, steps};
 use std::path::Path;
 use text::similar;
 
@@ -69,6 +69,10 @@ fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Ask>, known: Check
     at(path, all.into_iter().try_for_each(|ask| ask.check(&known)))
 }
 
+fn is_mount_point(path: &str) -> bool {
+    path.starts_with('/') && Path::new(path).file_name().is_some()
+}
+
 /// What may have been meant, and all that is known.
 fn known_instead(name: &str, known: &[&str]) -> String {
     let hint = similar::hint(name, known.iter().copied());
@@ -119,6 +123,7 @@ impl Description {
     }
 
     pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
+        self.check_nodes(&extensions.nodes)?;
         for (path, procedure) in extensions.procedures() {
             let own: &[&[&str]] = match path {
                 "backup.full" => &[&["backup", "backup.number"]],
@@ -147,10 +152,38 @@ impl Description {
         backup.map_or(Ok(()), |backup| backup.check(&self.settings).map_err(of))
     }
 
+    fn check_nodes(&self, nodes: &nodes::Section) -> Checked {
+        let known = self.node_names(&[]);
+        let is_host_name = |name: &str| {
+            !name.is_empty()
+                && name
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        };
+        for (index, entry) in nodes.0.iter().enumerate() {
+            let path = &format!("nodes[{index}]");
+            if self.image_name().is_none() {
+                return refuse("nodes", "this section needs an `image` or a `root`");
+            }
+            if let Some(name) = entry.names().find(|name| !is_host_name(name)) {
+                return refuse(path, format!("{name:?} is not a host name"));
+            }
+            if entry.repeat && index + 1 < nodes.0.len() {
+                return refuse(path, "only the last entry can have `repeat`");
+            }
+            if !entry.mounts.keys().all(|path| is_mount_point(path)) {
+                return refuse(
+                    path,
+                    "each key of `mounts` must be an absolute path in the image, such as /var/lib/db",
+                );
+            }
+            texts(path, entry.templates(), &known)?;
+        }
+        Ok(())
+    }
+
     fn check_image(&self) -> Checked {
         let (server, has_none) = (&self.server, self.image_name().is_none());
-        let is_place =
-            |path: &String| path.starts_with('/') && Path::new(path).file_name().is_some();
         if self.image.is_some() && self.root.is_some() {
             refuse("root", "there is an `image` as well: one of them is enough")
         } else if self.root.as_deref() == Some("") {
@@ -159,7 +192,7 @@ impl Description {
             refuse("server.entrypoint", "it needs an `image`")
         } else if has_none && !server.mounts.is_empty() {
             refuse("server.mounts", "they need an `image` or a `root`")
-        } else if !server.mounts.keys().all(is_place) {
+        } else if !server.mounts.keys().all(|path| is_mount_point(path)) {
             let problem = "each begins with a whole path in the image, such as /var/lib/db";
             refuse("server.mounts", problem)
         } else {
@@ -355,7 +388,8 @@ impl Description {
         let mut known = Vec::from_iter(known.concat().into_iter().map(str::to_owned));
         known.extend(self.settings.keys().map(|key| format!("set.{key}")));
         move |Name { name, .. }| {
-            if known.contains(name) {
+            let is_on_node = || known.iter().any(|known| known == "addr");
+            if known.contains(name) || nodes::address_index(name).is_some() && is_on_node() {
                 return Ok(());
             }
             let known = known_instead(name, &Vec::from_iter(known.iter().map(String::as_str)));

@@ -5,7 +5,7 @@
 
 use super::Description;
 use crate::described::ask::Ask;
-use crate::described::{backups, members, snapshots};
+use crate::described::{backups, members, nodes, snapshots};
 use crate::{Error, Result};
 use serde::Deserialize;
 use serde::de::value::StringDeserializer;
@@ -15,7 +15,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`].
-const SECTIONS: [&str; 5] = ["logs", "snapshots", "members", "wipe", "backup"];
+const SECTIONS: [&str; 6] = ["logs", "snapshots", "members", "wipe", "backup", "nodes"];
 
 /// The sections of a description that were added after [`Description`] was released.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -27,6 +27,7 @@ pub struct Extensions {
     pub(crate) members: Option<members::Section>,
     pub(crate) wipe: Option<members::Wipe>,
     pub(crate) backup: Option<backups::Section>,
+    pub(crate) nodes: nodes::Section,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
@@ -208,6 +209,14 @@ mod tests {
         for (section, named) in [
             ("log: {}", "logs"),
             ("logs: {forbids: [a]}", "forbid"),
+            ("nodes: [{aliases: [a]}]", "needs an `image`"),
+            ("nodes: [{aliases: ['a b']}]\nimage: a", "not a host name"),
+            ("nodes: [{repeat: true}, {}]\nimage: a", "only the last"),
+            ("nodes: [{mounts: {a: b}}]\nimage: a", "absolute"),
+            (
+                "nodes: [{start: ['{nodes.0.addr}']}]\nimage: a",
+                "means nothing here",
+            ),
             ("logs: {allow: ['']}", "non-empty"),
             ("snapshots: {installed: ['']}", "non-empty"),
             ("snapshots: {retains: much}", "not a size"),

@@ -6,11 +6,10 @@ use crate::described::deployment::Deployment;
 use crate::described::description::Description;
 use crate::described::placeholders::{ClientNames, StaticNames};
 use crate::described::template::fill_all;
-use crate::described::{Installation, placed, programs::find};
+use crate::described::{Installation, programs::find};
 use crate::{Error, Result};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
@@ -137,12 +136,12 @@ impl Programs {
     }
 
     /// Gives the container of the clients, if they have one, its place in the run that has begun.
-    pub fn place(&self, folder: &Path, env: &dyn testbed::Environment) {
+    pub fn place(&self, folder: &Path, hosts: Vec<(std::net::IpAddr, String)>) {
         if let Some(container) = self.container.lock().as_mut() {
             container.visible.retain(|path| *path != container.folder);
             container.visible.push(folder.to_owned());
             container.folder = folder.to_owned();
-            container.hosts = placed::hosts(env);
+            container.hosts = hosts;
             container.workdir = self.folder.lock().clone();
         }
     }
@@ -210,12 +209,7 @@ impl Programs {
         let wrong =
             |error: std::io::Error| Error::Failed(format!("client program {program}: {error}"));
         let errors = match &*self.log.lock() {
-            Some(log) => OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(log)
-                .map_err(wrong)?
-                .into(),
+            Some(log) => testbed::process::log_pipe(log)?.into(),
             None => Stdio::null(),
         };
         if let Some(container) = self.container.lock().as_ref() {

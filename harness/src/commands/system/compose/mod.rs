@@ -1,103 +1,93 @@
-//! `shakedown system new --compose`: a description made of the services of a Compose file.
+//! `shakedown system new --compose`: translates the services of a Compose file into a description.
+//!
+//! Every server gets the command, variables, files and names that Docker Compose would give it. What cannot be translated
+//! becomes a note. [`describe`] lists the steps, each of which has a module.
 
-mod common;
-mod file;
+mod client;
+mod hosts;
+mod mounts;
+mod project;
+mod roles;
+mod scalable;
+mod service;
 #[cfg(test)]
 mod tests;
+mod value;
+mod variables;
 
-use common::{Common, escaped};
-use file::Service;
+use hosts::{Launch, Part};
+use itertools::Itertools;
+use mounts::Mounts;
 use serde_yaml::{Mapping, Value};
-use std::collections::BTreeSet;
+use service::Service;
+use std::collections::BTreeMap;
 use std::path::Path;
-use systems::described::{Description, join, shipped};
+use systems::described::Description;
+use value::put;
 
-/// In the names of services that have the image of the servers and are none.
-const JOBS: [&str; 7] = [
-    "init",
-    "setup",
-    "bootstrap",
-    "creator",
-    "client",
-    "cli",
-    "sentinel",
-];
+type Result<T> = std::result::Result<T, String>;
+
+/// Maximum total length of the servers' commands and variables, which are analyzed character by character.
+const MAX_TEXT_BYTES: usize = 1 << 20;
 
 pub struct Draft {
     pub text: String,
     /// The services that became nodes.
     pub servers: Vec<String>,
-    /// What is left to the user; the text begins with it too.
+    /// What the user has to check. The text begins with them too.
     pub notes: Vec<String>,
 }
 
-/// The description for a file at `to`. `wanted`: the services that are servers, if the user says so.
-pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft, String> {
-    let wrong = |error: String| format!("{}: {error}", compose.display());
-    let (servers, others) = choose(file::read(compose)?, wanted).map_err(wrong)?;
-    let mut common = Common {
-        servers: &servers,
-        lists: Mapping::new(),
-        texts: Mapping::new(),
-        notes: Vec::new(),
-    };
-    let first = &servers[0];
-    let mut server = commands(&mut common);
-    put(&mut server, "mounts", mounts(&mut common, compose, to));
-    put(&mut server, "lists", common.lists);
-    put(&mut server, "texts", common.texts);
-    let mut notes = common.notes;
-    if !others.is_empty() {
-        notes.push(format!(
-            "these services are left out: {}; --service names the servers",
-            names(&others).join(", ")
-        ));
-    }
-    let fields = BTreeSet::from_iter(servers.iter().flat_map(|one| one.other_fields.clone()));
-    if !fields.is_empty() {
-        notes.push(format!(
-            "these fields are left out: {}",
-            Vec::from_iter(fields).join(", ")
-        ));
-    }
-    let image = first.image.clone().unwrap_or_else(|| {
-        notes.push(
-            "the image is one to build: do that, then `docker save -o image.tar NAME`".into(),
-        );
-        "./image.tar".into()
-    });
-    let name = store(first);
-    let known = shipped::all()
+/// Returns the description for a file at `to`. `wanted`: the services that are servers, if the user has named them.
+pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft> {
+    let in_file = |error: String| format!("{}: {error}", compose.display());
+    let mut notes = Vec::new();
+    let project = project::load(compose, &mut notes)?;
+    let mut roles = roles::choose(&project, wanted, &mut notes).map_err(in_file)?;
+    if roles
+        .servers
         .iter()
-        .find(|known| known.client.is_none() && known.system.split('-').next() == Some(&name));
-    let requests = match known {
-        Some(known) => requests_of(known, &mut server).map_err(|error| error.to_string())?,
-        None => {
-            notes.push("`port` and `operations` are guesses: say how clients talk to this store, and add `server.ready`".into());
-            let start = super::START;
-            start[start.find("# One request for each").unwrap_or_default()..].to_owned()
-        }
-    };
+        .flat_map(Service::texts)
+        .map(String::len)
+        .sum::<usize>()
+        > MAX_TEXT_BYTES
+    {
+        let limit = MAX_TEXT_BYTES >> 20;
+        return Err(in_file(format!(
+            "the servers' commands and variables are longer than {limit} MiB"
+        )));
+    }
+    let image = image(&roles.servers, &mut notes).map_err(in_file)?;
+    let mounts = mounts::translate(&project, &roles, &project::directory_of(to), &mut notes);
+    let files = Vec::from_iter(mounts.texts.iter().map(String::as_str));
+    hosts::add_implicit_names(&mut roles.servers, &files);
+    hosts::note_missing(&roles, &files, &mut notes);
+    let servers = &roles.servers;
+    note_untranslated(servers, &mut notes);
+    let mut layout = Layout::new(servers, &mounts, &files, &mut notes);
+    let client = client::describe(servers, &files, &mut layout.server, &mut notes)?;
+
     let mut head = Mapping::new();
-    put(&mut head, "system", name);
+    put(&mut head, "system", servers[0].store());
     put(&mut head, "image", image);
-    put(
-        &mut head,
-        "port",
-        known.map(|known| known.port).or(first.port).unwrap_or(8080),
-    );
-    put(&mut head, "server", server);
-    let mut text =
-        "# Made of a Compose file. All fields are described in docs/your-store.md.\n".to_owned();
+    put(&mut head, "port", client.port);
+    if !layout.is_scalable {
+        put(
+            &mut head,
+            "defaults",
+            Mapping::from_iter([("nodes".into(), servers.len().into())]),
+        );
+    }
+    put(&mut head, "server", layout.server);
+    put(&mut head, "nodes", layout.nodes);
+    let mut text = "# Translated from a Compose file. The fields are described in docs/your-store.md and docs/images.md.\n".to_owned();
     text.extend(
         notes
             .iter()
-            .map(|note| format!("# To check: {}\n", note.replace(char::is_control, " "))),
+            .map(|note| format!("# To check: {}\n", text::shown::word(note))),
     );
-    text += &format!(
-        "\n{}\n{requests}",
-        serde_yaml::to_string(&head).map_err(|error| error.to_string())?
-    );
+    let head = serde_yaml::to_string(&head).map_err(|error| error.to_string())?;
+    text += &format!("\n{head}\n{}", client.requests);
     notes.extend(
         Description::parse(&text, &to.display().to_string())
             .err()
@@ -105,215 +95,212 @@ pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft, S
     );
     Ok(Draft {
         text,
-        servers: names(&servers),
+        servers: servers.iter().map(|one| one.name.clone()).collect(),
         notes,
     })
 }
 
-fn names(services: &[Service]) -> Vec<String> {
-    services
+fn image(servers: &[Service], notes: &mut Vec<String>) -> Result<String> {
+    let Service {
+        name,
+        image,
+        unset_variables,
+        ..
+    } = &servers[0];
+    let is_built = servers.iter().any(|one| !one.build.is_null());
+    match image {
+        _ if is_built => {
+            notes.push(
+                "the image is one to build: do that, then `docker save -o image.tar NAME`".into(),
+            );
+            Ok("./image.tar".into())
+        }
+        None => Err(format!(
+            "services.{name}: it has neither `image` nor `build`"
+        )),
+        Some(image)
+            if image
+                .split(['/', ':'])
+                .skip(usize::from(image.starts_with('/')))
+                .any(str::is_empty) =>
+        {
+            let cause = unset_variables
+                .iter()
+                .unique()
+                .map(|name| format!("; the variable {name} has no value"));
+            Err(format!(
+                "services.{name}: the image {image:?} is incomplete{}: set it, or write it into .env",
+                cause.format("")
+            ))
+        }
+        Some(image) => Ok(image.clone()),
+    }
+}
+
+fn note_untranslated(servers: &[Service], notes: &mut Vec<String>) {
+    let unset = servers
         .iter()
-        .map(|service| service.name.clone())
-        .collect()
-}
-
-/// What the store of a service is called: as its image.
-fn store(service: &Service) -> String {
-    let last = service
-        .image
-        .as_ref()
-        .unwrap_or(&service.name)
-        .rsplit('/')
-        .next();
-    last.unwrap_or_default()
-        .chars()
-        .take_while(|c| c.is_ascii_alphanumeric() || "-_".contains(*c))
-        .collect()
-}
-
-/// The servers and the others. Unless they are named, they are those with the image that most services have.
-fn choose(all: Vec<Service>, wanted: &[String]) -> Result<(Vec<Service>, Vec<Service>), String> {
-    let known = names(&all);
-    if let Some(unknown) = wanted.iter().find(|name| !known.contains(name)) {
-        return Err(format!(
-            "it has no service `{unknown}`; known: {}",
-            known.join(", ")
+        .flat_map(|one| &one.unset_variables)
+        .sorted()
+        .dedup()
+        .join(", ");
+    if !unset.is_empty() {
+        notes.push(format!(
+            "these variables are not set, and became empty as they would in Compose: {unset}"
         ));
     }
-    let may_serve = |one: &Service| match wanted {
-        [] => !one
-            .name
-            .split(|c: char| !c.is_alphabetic())
-            .any(|word| JOBS.contains(&word)),
-        _ => wanted.contains(&one.name),
-    };
-    let images = Vec::from_iter(
-        all.iter()
-            .filter(|one| may_serve(one))
-            .map(|one| one.image.clone()),
-    );
-    let count = |image: &Option<String>| images.iter().filter(|other| *other == image).count();
-    let most = images.iter().map(count).max();
-    let best = BTreeSet::from_iter(
-        images
-            .iter()
-            .filter(|image| !wanted.is_empty() || Some(count(image)) == most),
-    );
-    match best.len() {
-        1 => Ok(all
-            .into_iter()
-            .partition(|one| may_serve(one) && best.contains(&one.image))),
-        _ => Err(format!(
-            "name the servers, which have one image, by --service; there are: {}",
-            known.join(", ")
-        )),
+    let fields = servers
+        .iter()
+        .flat_map(|one| &one.ignored_fields)
+        .sorted()
+        .dedup()
+        .join(", ");
+    if !fields.is_empty() {
+        notes.push(format!("these fields are left out: {fields}"));
+    }
+    if !servers.iter().map(|one| one.is_ordinary_user).all_equal() {
+        notes.push("`user` differs between the servers; all run as the first one does".into());
+    }
+    if servers
+        .iter()
+        .any(|one| one.entrypoint.is_none() && one.command.as_ref().is_some_and(Vec::is_empty))
+    {
+        notes.push("an empty `command` does not remove the image's default arguments; set `server.entrypoint` for that".into());
     }
 }
 
-/// Unless it has no entries.
-fn put(fields: &mut Mapping, name: &str, value: impl Into<Value>) {
-    let value = value.into();
-    if !value.is_null() && !value.as_mapping().is_some_and(Mapping::is_empty) {
-        fields.insert(name.into(), value);
-    }
+/// The sections `server` and `nodes`.
+struct Layout {
+    server: Mapping,
+    nodes: Vec<Value>,
+    /// Whether any number of nodes works.
+    is_scalable: bool,
 }
 
-fn commands(common: &mut Common) -> Mapping {
-    let (servers, mut fields) = (common.servers, Mapping::new());
-    if servers[0].is_ordinary {
-        put(&mut fields, "user", "ordinary");
-    }
-    if servers.iter().any(|one| one.entrypoint.is_some()) {
-        put(
-            &mut fields,
-            "entrypoint",
-            words(common, "entrypoint", |one| {
-                one.entrypoint.as_deref().unwrap_or_default()
-            }),
+impl Layout {
+    /// Puts what all servers have in common into `server`, and the rest into `nodes`.
+    fn new(servers: &[Service], mounts: &Mounts, files: &[&str], notes: &mut Vec<String>) -> Self {
+        let parsed = hosts::parse(servers, notes);
+        let literal = |parts: &Vec<Part>| String::from_iter(parts.iter().map(Part::literal));
+        let mut launches = Vec::from_iter(
+            parsed
+                .iter()
+                .map(|launch| launch.with_texts(launch.texts().map(literal))),
         );
-    }
-    if servers.iter().any(|one| !one.command.is_empty()) {
-        put(
-            &mut fields,
-            "start",
-            words(common, "command", |one| &one.command),
-        );
-    }
-    let mut environment = Mapping::new();
-    for name in BTreeSet::from_iter(servers.iter().flat_map(|one| one.environment.keys())) {
-        let values = servers
-            .iter()
-            .map(|one| one.environment.get(name).map_or("", String::as_str));
-        put(
-            &mut environment,
-            name,
-            common.text(name, &Vec::from_iter(values)),
-        );
-    }
-    put(&mut fields, "environment", environment);
-    fields
-}
-
-fn words(common: &mut Common, field: &str, of: fn(&Service) -> &[String]) -> Vec<String> {
-    let all = Vec::from_iter(common.servers.iter().map(of));
-    if all.iter().any(|words| words.len() != all[0].len()) {
-        // A name stands for one word, so a shell has to make several of it.
-        if all
-            .iter()
-            .any(|words| words.first().is_none_or(|word| word.starts_with('-')))
-        {
-            common.notes.push(format!(
-                "{field}: each of its `texts` must begin with the program"
-            ));
+        let may_scale = !mounts.has_unsearchable && mounts.of_servers.iter().skip(1).all_equal();
+        let scalable = may_scale
+            .then(|| scalable::find(servers, &parsed, files))
+            .flatten();
+        let is_scalable = scalable.is_some() || servers.iter().map(|one| &one.name).all_equal();
+        // The servers before this index keep their names in their commands.
+        let mut renamed_from = servers.len();
+        let mut lists = Mapping::new();
+        if let Some(scalable) = scalable {
+            renamed_from = usize::from(scalable.first_is_special);
+            launches[renamed_from..].fill(scalable.launch);
+            lists = scalable.lists;
         }
-        let lines = Vec::from_iter(
-            all.iter()
-                .map(|words| text::shell::command(words.iter().map(String::as_str))),
-        );
-        let line = common.text(field, &Vec::from_iter(lines.iter().map(String::as_str)));
-        return vec!["sh".into(), "-c".into(), format!("exec {line}")];
-    }
-    let column = |at: usize| Vec::from_iter(all.iter().map(|words| words[at].as_str()));
-    (0..all[0].len())
-        .map(|at| common.text(&format!("word {} of {field}", at + 1), &column(at)))
-        .collect()
-}
 
-/// Files and common folders of the project come along. Volumes, and folders of single servers, are data and begin empty.
-fn mounts(common: &mut Common, compose: &Path, to: &Path) -> Mapping {
-    let folder = |file: &Path| {
-        join(
-            Path::new("/"),
-            &std::path::absolute(file).unwrap_or_default().join(".."),
-        )
-    };
-    let (from, to, mut mounts) = (folder(compose), folder(to), Mapping::new());
-    let shared = to
-        .ancestors()
-        .find(|outer| from.starts_with(outer))
-        .unwrap_or(&to);
-    let up = "../".repeat(to.components().count() - shared.components().count());
-    let way = Path::new(if up.is_empty() { "." } else { &up })
-        .join(from.strip_prefix(shared).unwrap_or(&from));
-    for (inside, outside) in &common.servers[0].volumes {
-        let is_common = common
-            .servers
-            .iter()
-            .all(|one| one.volumes.get(inside) == Some(outside));
-        let mut place = format!(
-            "{{data}}/{}",
-            escaped(&inside.trim_matches('/').replace('/', "-"))
+        let mut server = Mapping::new();
+        let mut nodes = Vec::from_iter(
+            servers
+                .iter()
+                .enumerate()
+                .map(|(index, one)| names(one, index < renamed_from)),
         );
-        match outside {
-            Some(path) if !path.starts_with('.') && is_common => {
-                common.notes.push(format!(
-                    "the mount of {path}, which is no part of the project, is left out"
-                ));
-                continue;
-            }
-            Some(path) if from.join(path).is_file() || is_common && from.join(path).exists() => {
-                let whose = if is_common {
-                    ""
-                } else {
-                    ", the first server's"
-                };
-                common.notes.push(format!("each node gets a copy of {path}{whose}; if it names servers, move it to `server.files`; data belong below {{data}}"));
-                place = escaped(
-                    &way.join(path.trim_start_matches("./"))
-                        .display()
-                        .to_string(),
-                );
-            }
-            Some(path) => common
-                .notes
-                .push(format!("{path} is taken for data, which begin empty")),
-            None => {}
+        if servers[0].is_ordinary_user {
+            put(&mut server, "user", "ordinary");
         }
-        put(&mut mounts, inside, place);
-    }
-    mounts
-}
-
-/// How a shipped description talks to the same store. What it asks of servers is added to `server`.
-fn requests_of(known: &Description, server: &mut Mapping) -> serde_yaml::Result<String> {
-    let (known, mut fields): (Value, _) = (serde_yaml::from_str(&known.text)?, Mapping::new());
-    for field in ["ready", "status", "transfer"] {
-        let asks = file::list(&known["server"][field]);
-        // Another port is that of a helper.
-        if !asks.is_empty() && asks.iter().all(|ask| ask["port"].is_null()) {
-            put(server, field, known["server"][field].clone());
+        let start =
+            |launch: &Launch<String>| Some(launch.start.clone()).filter(|words| !words.is_empty());
+        let entrypoints = Vec::from_iter(launches.iter().map(|launch| launch.entrypoint.clone()));
+        for (field, words) in [
+            ("entrypoint", entrypoints),
+            ("start", launches.iter().map(start).collect()),
+        ] {
+            let values = words
+                .into_iter()
+                .map(|words| words.map_or(Value::Null, Value::from));
+            distribute(field, values.collect(), &mut server, &mut nodes);
+        }
+        let environments = Vec::from_iter(launches.into_iter().map(|launch| launch.environment));
+        distribute_entries("environment", &environments, &mut server, &mut nodes);
+        distribute_entries("mounts", &mounts.of_servers, &mut server, &mut nodes);
+        let files = mounts
+            .files
+            .iter()
+            .map(|(name, text)| (name.as_str().into(), text.as_str().into()));
+        put(&mut server, "files", Mapping::from_iter(files));
+        put(&mut server, "lists", lists);
+        if is_scalable && let Some(last) = nodes.last_mut() {
+            put(last, "repeat", true);
+        }
+        Self {
+            server,
+            nodes: nodes.into_iter().map(Value::from).collect(),
+            is_scalable,
         }
     }
-    for field in ["operations", "own", "fail"] {
-        put(&mut fields, field, known[field].clone());
-    }
-    let text = serde_yaml::to_string(&(&fields, server))?;
-    let used = file::entries(&known["settings"])
-        .filter(|(name, _)| text.contains(&format!("{{set.{name}")));
-    put(
-        &mut fields,
-        "settings",
-        Mapping::from_iter(used.map(|(name, setting)| (name.into(), setting.clone()))),
+}
+
+/// Returns a server's entry in `nodes`, with its names.
+fn names(server: &Service, keeps_hostname: bool) -> Mapping {
+    // A name such as `n2` hides the node with that id, which then needs another host name.
+    let is_node_id = server
+        .name
+        .strip_prefix('n')
+        .is_some_and(|number| number.parse::<usize>().is_ok());
+    let hostname = server
+        .hostname
+        .as_ref()
+        .or(is_node_id.then_some(&server.name))
+        .filter(|_| keeps_hostname);
+    let aliases = Vec::from_iter(
+        server
+            .names
+            .iter()
+            .filter(|name| Some(*name) != hostname)
+            .cloned(),
     );
-    serde_yaml::to_string(&fields)
+    let mut entry = Mapping::new();
+    if let Some(hostname) = hostname {
+        put(&mut entry, "hostname", hostname.as_str());
+    }
+    if !aliases.is_empty() {
+        put(&mut entry, "aliases", aliases);
+    }
+    entry
+}
+
+/// Puts a field into `common` if it is the same for all nodes, and otherwise each node's value into `own`.
+fn distribute(field: &str, mut values: Vec<Value>, common: &mut Mapping, own: &mut [Mapping]) {
+    if values.iter().all_equal() {
+        put(common, field, values.swap_remove(0));
+    } else {
+        own.iter_mut()
+            .zip(values)
+            .for_each(|(node, value)| put(node, field, value));
+    }
+}
+
+/// Does the same for each entry of a field that is a map.
+fn distribute_entries(
+    field: &str,
+    maps: &[BTreeMap<String, String>],
+    server: &mut Mapping,
+    nodes: &mut [Mapping],
+) {
+    let (mut common, mut own) = (Mapping::new(), vec![Mapping::new(); maps.len()]);
+    for key in maps.iter().flat_map(BTreeMap::keys).sorted().dedup() {
+        let values = maps.iter().map(|map| {
+            map.get(key)
+                .map_or(Value::Null, |text| text.as_str().into())
+        });
+        distribute(key, values.collect(), &mut common, &mut own);
+    }
+    put(server, field, common);
+    nodes
+        .iter_mut()
+        .zip(own)
+        .for_each(|(node, entries)| put(node, field, entries));
 }

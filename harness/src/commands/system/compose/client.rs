@@ -1,0 +1,179 @@
+//! Finds the port and the requests with which clients talk to the servers.
+
+use super::Result;
+use super::service::Service;
+use super::value::{entries, list, put};
+use itertools::Itertools;
+use serde_yaml::{Mapping, Value};
+use systems::described::{Description, shipped};
+
+/// Settings that give the client port of a shipped store, without dashes, dots, underscores and the store's name.
+const PORT_SETTINGS: [&str; 4] = ["port", "portnumber", "listenclienturls", "httpaddr"];
+/// Parts of settings with which the requests of a shipped store may not work.
+const OBSTACLES: [&str; 8] = [
+    "requirepass",
+    "password",
+    "aclfile",
+    "auth",
+    "tlsport",
+    "certfile",
+    "httpcert",
+    "clusterenabled",
+];
+
+pub struct Client {
+    pub port: u16,
+    /// The end of the description: operations and what they use.
+    pub requests: String,
+}
+
+/// Adds the requests that a shipped description makes of the same store to `server`. `files`: the texts of mounted files.
+pub fn describe(
+    servers: &[Service],
+    files: &[&str],
+    server: &mut Mapping,
+    notes: &mut Vec<String>,
+) -> Result<Client> {
+    let store = servers[0].store();
+    let known = shipped::all()
+        .iter()
+        .find(|known| known.client.is_none() && known.system.split('-').next() == Some(store));
+    let port = port(servers, files, known.map(|known| known.port), notes);
+    let Some(known) = known else {
+        notes.push("`port` and `operations` are guesses: say how clients talk to this store, and add `server.ready`".into());
+        let start = super::super::START;
+        let requests = start[start.find("# One request for each").unwrap_or_default()..].to_owned();
+        return Ok(Client { port, requests });
+    };
+    let settings = servers
+        .iter()
+        .flat_map(settings)
+        .chain(files.iter().flat_map(|text| file_settings(text)));
+    let obstacles = settings.filter(|(name, value)| {
+        let key = key(name, store);
+        !key.starts_with("allow")
+            && !matches!(*value, "no" | "false")
+            && OBSTACLES.iter().any(|part| key.contains(part))
+    });
+    let obstacles = obstacles.map(|(name, _)| name).unique().join(", ");
+    if !obstacles.is_empty() {
+        notes.push(format!(
+            "the operations use no login, TLS or redirects, so they may not work with {obstacles}"
+        ));
+    }
+    let requests = requests(known, server).map_err(|error| error.to_string())?;
+    Ok(Client { port, requests })
+}
+
+/// Returns variables and options with their values. Options may also stand in a script or a variable.
+fn settings(server: &Service) -> impl Iterator<Item = (&str, &str)> {
+    let words = server
+        .texts()
+        .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '='));
+    let options = words
+        .filter(|word| !word.is_empty())
+        .tuple_windows()
+        .filter(|(name, _): &(&str, &str)| name.starts_with('-'));
+    options.chain(
+        server
+            .environment
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str())),
+    )
+}
+
+/// Returns the unindented lines of the form `NAME VALUE`, `NAME=VALUE` or `NAME: VALUE`.
+fn file_settings(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let lines = text
+        .lines()
+        .filter(|line| line.starts_with(char::is_alphabetic));
+    lines
+        .filter_map(|line| line.split_once([' ', '=', ':']))
+        .map(|(name, value)| (name, value.trim()))
+}
+
+fn key(name: &str, store: &str) -> String {
+    let key = name.to_lowercase().replace(['-', '_', '.'], "");
+    key.strip_prefix(store).unwrap_or(&key).to_owned()
+}
+
+/// Prefers the port that the servers are told to use, then the store's usual one, then the first that they declare.
+fn port(servers: &[Service], files: &[&str], usual: Option<u16>, notes: &mut Vec<String>) -> u16 {
+    let names = if usual.is_some() {
+        &PORT_SETTINGS[..]
+    } else {
+        &PORT_SETTINGS[..1]
+    };
+    let stated = |(name, value): (&str, &str)| {
+        let last = value
+            .split(',')
+            .next()?
+            .rsplit(':')
+            .next()?
+            .trim_matches(['"', '\'', '/', ';']);
+        last.parse::<u16>()
+            .ok()
+            .filter(|port| *port != 0 && names.contains(&&*key(name, servers[0].store())))
+    };
+    let in_files = Vec::from_iter(
+        files
+            .iter()
+            .flat_map(|text| file_settings(text))
+            .filter_map(stated),
+    );
+    let own = Vec::from_iter(servers.iter().map(|one| settings(one).find_map(stated)));
+    let mut ports = Vec::from_iter(own.iter().flatten().copied());
+    if own.contains(&None) {
+        ports.extend(usual.filter(|_| in_files.is_empty() && !ports.is_empty()));
+        ports.extend(in_files);
+    }
+    if let Some(&first) = ports.first() {
+        if !ports.iter().all_equal() {
+            notes.push(format!(
+                "the servers listen on different ports ({}), but a description has one `port`: give them all {first}",
+                ports.iter().unique().join(", ")
+            ));
+        }
+        return first;
+    }
+    let declared = Vec::from_iter(
+        servers
+            .iter()
+            .flat_map(|one| &one.ports)
+            .map(|port| port.target)
+            .unique(),
+    );
+    if let Some(usual) = usual.filter(|usual| !declared.is_empty() && !declared.contains(usual)) {
+        let declared = declared.iter().join(", ");
+        notes.push(format!(
+            "`port` is the usual {usual}, although the servers only declare {declared}"
+        ));
+    }
+    usual.or(declared.first().copied()).unwrap_or(8080)
+}
+
+fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<String> {
+    // Servers keep the ids that the Compose file gives them, which need not be the names of their nodes.
+    let known: Value =
+        serde_yaml::from_str(&known.text.replace("\"{target}\"", "\"{target.id}\""))?;
+    for field in ["form", "ready", "status", "transfer"] {
+        let asks = list(&known["server"][field]);
+        // Another port is that of a helper.
+        if !asks.is_empty() && asks.iter().all(|ask| ask["port"].is_null()) {
+            put(server, field, known["server"][field].clone());
+        }
+    }
+    let mut fields = Mapping::new();
+    for field in ["operations", "own", "fail"] {
+        put(&mut fields, field, known[field].clone());
+    }
+    let text = serde_yaml::to_string(&(&fields, server))?;
+    let used =
+        entries(&known["settings"]).filter(|(name, _)| text.contains(&format!("{{set.{name}")));
+    put(
+        &mut fields,
+        "settings",
+        Mapping::from_iter(used.map(|(name, setting)| (name.into(), setting.clone()))),
+    );
+    serde_yaml::to_string(&fields)
+}
