@@ -9,11 +9,12 @@
 //! This is necessary for linearizability, not sufficient: a sum between the bounds may be made by no
 //! choice of adds, and reads are not compared with one another. The model `counter` does both.
 
+use crate::convergent_counter::converges;
 use crate::findings::registers::written;
 use crate::findings::{Case, Findings, Moment, examine, moments, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
-use crate::verdict::{Budget, Checker, Verdict};
+use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
@@ -144,10 +145,13 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
             _ => {}
         }
     }
-    let verdict = findings.verdict(|| match reads {
+    let mut verdict = findings.verdict(|| match reads {
         0 => Verdict::unknown("no counter was read"),
         _ => Verdict::valid(),
     });
+    if verdict.valid == Validity::Invalid && converges(operations, meter) {
+        verdict.reason += "; the final reads are right: for a counter that only has to converge, use the model pn-counter";
+    }
     Ok(verdict
         .with("counters", counters.len())
         .with("adds", adds)
@@ -166,7 +170,7 @@ fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
 }
 
 /// Sets and registers. What failed, and a read without an answer, shows nothing of its object.
-fn others<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
+pub(crate) fn others<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let mut others = HashSet::new();
     for operation in operations.iter().filter(|one| one.failure().is_none()) {
         match operation.op() {

@@ -46,6 +46,7 @@ pub mod broadcast;
 pub mod causal;
 pub mod causal_reverse;
 mod check;
+mod convergent_counter;
 pub mod counter_bounds;
 mod coverage;
 pub mod crashes;

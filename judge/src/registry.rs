@@ -1,5 +1,6 @@
 //! Checkers by the names of what they judge.
 
+use crate::convergent_counter::ConvergentCounter;
 use crate::model::{self, Model};
 use crate::timestamped::Timestamped;
 use crate::transactions::{CommitOrder, Transactional};
@@ -56,9 +57,10 @@ pub const MODELS: &[(&str, &str)] = &[
         "fifo-queue",
         "enqueue and dequeue, nil: it was empty; linearizable",
     ),
+    ("g-counter", "the same as pn-counter"),
     (
         "kafka",
-        "send and poll by offset: no record is lost, there twice, skipped or out of order",
+        "send and poll, by offset or with Jepsen's assign, subscribe and transactions: no record is lost, duplicated, skipped, reordered or polled uncommitted",
     ),
     (
         "key-value",
@@ -92,6 +94,10 @@ pub const MODELS: &[(&str, &str)] = &[
     (
         "mutex",
         "acquire and release of locks, not reentrant; linearizable",
+    ),
+    (
+        "pn-counter",
+        "add and read of numbers, eventually consistent: only the final reads must show every acknowledged add",
     ),
     (
         "register",
@@ -210,6 +216,8 @@ fn without_search(name: &str, argument: Option<&str>) -> Option<Box<dyn Checker>
         ("causal", None) => Box::new(causal::Causal),
         ("causal-reverse", None) => Box::new(causal_reverse::CausalReverse),
         ("counter-bounds", None) => Box::new(counter_bounds::CounterBounds),
+        ("g-counter", None) => Box::new(ConvergentCounter { name: "g-counter" }),
+        ("pn-counter", None) => Box::new(ConvergentCounter { name: "pn-counter" }),
         ("kafka", None) => Box::new(kafka::Kafka),
         ("ledger", None) => Box::new(ledger::Ledger::new()),
         ("long-fork", None) => Box::new(long_fork::LongFork),

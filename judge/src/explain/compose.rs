@@ -7,6 +7,7 @@ use super::verify::{Limits, ORDERS_MAX, Refutation};
 use super::{claims, cycles, faults};
 use crate::findings::completions;
 use crate::history::{Operation, jsonl};
+use crate::kafka::request::is_request;
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Validity};
 use serde_json::Value as Json;
@@ -142,6 +143,12 @@ fn smaller_part(
     time: Duration,
     remarks: &mut Vec<String>,
 ) -> Option<(Core, History, History)> {
+    // A consumer's position depends on all its polls, and leaving some out would make up skips and losses.
+    if history.events.iter().any(|event| is_request(&event.op)) {
+        let named = super::shrink::only(history, &hints.operations).ok()?;
+        remarks.push("only the operations that the verdict names are shown".to_owned());
+        return Some((Core::default(), named.clone(), named));
+    }
     let Some(shrunk) = shrink_under(
         checker.object(),
         history,
@@ -296,8 +303,10 @@ impl Looked<'_, '_> {
         if let Some(text) = claims::shown(name, &self.in_whole(operations), self.all) {
             return Witness::of_its_own(true, text);
         }
+        // Alone, the polls of Jepsen's `kafka` workload would be invalid merely for lack of their sends.
+        let stands_alone = !operations.iter().any(|one| is_request(one.op()));
         let (confirmed, text) = match decide(part) {
-            Validity::Invalid => (
+            Validity::Invalid if stands_alone => (
                 true,
                 format!("{name} judges these operations alone invalid too"),
             ),

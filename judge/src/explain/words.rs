@@ -1,6 +1,7 @@
 //! Operations in words: whole for sentences, short for the labels of pictures.
 
 use crate::history::Operation;
+use crate::kafka::request::{Request, is_request};
 use crate::{Event, Mop, Op, Ret, Seen, Value};
 
 /// Elements of a list that are told; of a longer one, the last ones.
@@ -72,6 +73,7 @@ pub fn did(operation: &Operation<'_>) -> String {
         (Op::Poll { from, .. }, Some(Ret::Map(polled))) => {
             format!("polled {} from offset {from}", records(polled))
         }
+        (op, _) if is_request(op) => format!("ran {}", label(operation)),
         (Op::Call { .. }, _) => format!("called {}", label(operation)),
         (op, _) => op.name().to_owned(),
     }
@@ -79,6 +81,9 @@ pub fn did(operation: &Operation<'_>) -> String {
 
 /// The same, short, in the imperative: `read 3`, `cas 1→2`.
 pub fn label(operation: &Operation<'_>) -> String {
+    if let Some(request) = Request::from_op(operation.op()) {
+        return request.to_string();
+    }
     let seen = match operation.ret() {
         Some(Ret::Value(Value::Nil)) => "nil".to_owned(),
         Some(Ret::Value(value)) => value.to_string(),

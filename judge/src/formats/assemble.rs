@@ -8,13 +8,14 @@
 use super::accounts::{self, MapRead};
 use super::datum::Datum;
 use super::expected::{Expected, Shape};
-use super::line::{Line, Misfit, Who, unknown_kind};
+use super::line::{FINAL_FIELD, Line, Misfit, Who, unknown_kind};
 use super::locks::Owners;
 use super::operations::{self, Context, is_steps, keyed, needs_value};
 use super::pairs::{Family, Pairs};
 use super::reads::{NilPolicy, Shapes};
 use super::times::Times;
-use super::{Format, ReadError, Reading};
+use super::{Format, ReadError, Reading, kafka};
+use crate::convergent_counter::FINAL_READS;
 use crate::findings::registers::written;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::history::structure::{ByProcess, StructureError, on_key};
@@ -47,6 +48,8 @@ pub struct Assembler {
     next_successor: u64,
     times: Times,
     unread: Unread,
+    /// The indices of the invocations that the file marks as final reads.
+    final_reads: Vec<u64>,
     pub outlet: Option<Outlet>,
     /// How many events went there, and of each other whether it is an invocation that its completion may still change.
     sent: usize,
@@ -110,6 +113,7 @@ impl Assembler {
             next_successor: SUCCESSORS,
             times: Times::new(format == Format::PorcupineLog),
             unread: Unread::default(),
+            final_reads: Vec::new(),
             outlet: None,
             sent: 0,
             is_open: Vec::new(),
@@ -134,6 +138,12 @@ impl Assembler {
             notes.extend(self.owners.settle(&mut self.history));
         }
         notes.extend(self.times.note());
+        mark_final_reads(
+            &mut self.history,
+            self.final_reads,
+            self.next_index,
+            self.times.latest(),
+        );
         (self.history, notes)
     }
 
@@ -212,7 +222,13 @@ impl Assembler {
             });
             return Ok(());
         };
-        let f = operations::name(line.f)?;
+        let f = match operations::name(line.f) {
+            Err(_) if kafka::is_control(line.f) => {
+                self.control(ProcessId(process), line);
+                return Ok(());
+            }
+            name => name?,
+        };
         // A value may be absent, but not under another name.
         if line.value.is_none() && needs_value(line.kind, f) {
             if unread::meant("value", &line.unknown).is_some() {
@@ -228,6 +244,16 @@ impl Assembler {
         match (self.sent + self.is_open.len()).is_multiple_of(PART) {
             true => self.hand_on(),
             false => Ok(()),
+        }
+    }
+
+    /// Leaves out an event that only steers the test client. After a crash the process is a new client.
+    fn control(&mut self, process: ProcessId, line: &Line<'_>) {
+        self.next_index += 1;
+        let has_crashed =
+            line.kind == "info" || (line.kind == "ok" && line.f.word() == Some("crash"));
+        if has_crashed && let Some(client) = self.clients.get_mut(process) {
+            client.crashed = true;
         }
     }
 
@@ -294,7 +320,11 @@ impl Assembler {
             _ => self.successor(),
         };
         let value = line.value.unwrap_or(Datum::Nil);
-        let (op, independent_key) = self.invocation(f, line.key, value)?;
+        let (op, independent_key) = if kafka::is_invocation(f, value) {
+            (kafka::invocation(f, line)?, None)
+        } else {
+            self.invocation(f, line.key, value)?
+        };
         self.shapes.invoked(&op);
         self.shapes.has_broadcasts |= f == "add" && line.f.word() == Some("broadcast");
         let is_lock = matches!(op, Op::Acquire { .. }) && !self.exact;
@@ -441,6 +471,19 @@ impl Assembler {
             })
         };
         let op = invocation.op.clone();
+        if let Some(op) = kafka::completion(&op, line) {
+            let phase = match line.kind {
+                "ok" => Phase::Ok(Ret::Done),
+                "fail" => Phase::Fail(reason()),
+                _ => Phase::Info(reason()),
+            };
+            self.history.events[open.event - self.sent].op = op.clone();
+            self.push(name, phase, op);
+            return Ok(());
+        }
+        if matches!(op, Op::Read { .. }) && line.is_set(FINAL_FIELD) {
+            self.final_reads.push(open.index);
+        }
         if matches!(op, Op::Acquire { .. } | Op::Release { .. }) && self.outlet.is_none() {
             let result = value.exactly().map_or(value, |[_, result]| result);
             self.owners.record(name, open.event, result);
@@ -629,6 +672,22 @@ impl Assembler {
                 return name;
             }
         }
+    }
+}
+
+/// Ends the history with an event that lists the final reads, if they are reads of single values.
+fn mark_final_reads(history: &mut History, mut reads: Vec<u64>, index: u64, time: u64) {
+    reads.sort_unstable();
+    let is_marked = |event: &Event| {
+        matches!(event.op, Op::Read { .. }) && reads.binary_search(&event.index).is_ok()
+    };
+    if !reads.is_empty() && history.events.iter().any(is_marked) {
+        history.nemesis.push(NemesisEvent {
+            index,
+            time,
+            f: FINAL_READS.to_owned(),
+            value: reads.into(),
+        });
     }
 }
 

@@ -4,6 +4,7 @@ use super::datum::Datum;
 use crate::history::Header;
 use crate::history::jsonl::VERSION;
 use crate::history::unread;
+use crate::kafka::request::{REBALANCE_FIELD, REWIND_FIELD};
 
 /// The fields of an event, in the order in which they are mostly written.
 pub const FIELDS: [&str; 8] = [
@@ -28,7 +29,22 @@ pub struct Line<'t> {
     pub error: Option<Datum<'t>>,
     /// Names of fields that are none of these.
     pub unknown: Vec<&'t str>,
+    /// The whole event, for the fields that only some workloads have.
+    pub event: Option<Datum<'t>>,
 }
+
+/// The field that marks a read as made after the system had time to converge.
+pub const FINAL_FIELD: &str = "final?";
+
+/// Fields of single workloads that are read, or that only steer the test client.
+const WORKLOAD_FIELDS: [&str; 6] = [
+    FINAL_FIELD,
+    REWIND_FIELD,
+    REBALANCE_FIELD,
+    "poll-ms",
+    "unseen",
+    "end-process?",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
@@ -99,7 +115,9 @@ impl<'t> Line<'t> {
             let Some(name) = name.word() else { continue };
             let mut places = (next..FIELDS.len()).chain(0..next);
             let Some(at) = places.find(|at| FIELDS[*at] == name) else {
-                unknown.push(name);
+                if !WORKLOAD_FIELDS.contains(&name) {
+                    unknown.push(name);
+                }
                 continue;
             };
             if fields[at].replace(value).is_some() {
@@ -122,7 +140,20 @@ impl<'t> Line<'t> {
                 return Err(Misfit::new(field, problem));
             }
         }
-        Self::new(&fields, unknown)
+        let mut line = Self::new(&fields, unknown)?;
+        line.event = Some(event);
+        Ok(line)
+    }
+
+    /// Returns a field that is not one of [`FIELDS`].
+    pub fn other(&self, field: &str) -> Option<Datum<'t>> {
+        self.event?.get(field)
+    }
+
+    /// Returns whether such a field is `true`.
+    pub fn is_set(&self, field: &str) -> bool {
+        let value = self.other(field);
+        matches!(value, Some(Datum::Word("true") | Datum::Other("true")))
     }
 
     /// Of the values of [`FIELDS`], and the names of others.
@@ -175,6 +206,7 @@ impl<'t> Line<'t> {
             value,
             error: given(error),
             unknown,
+            event: None,
         })
     }
 }

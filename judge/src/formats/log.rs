@@ -194,6 +194,7 @@ fn line<'t>(
         value: Some(value),
         error,
         unknown: Vec::new(),
+        event: None,
     }))
 }
 

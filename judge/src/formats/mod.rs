@@ -8,6 +8,7 @@
 //! | `datum` | values of JSON and EDN |
 //! | `line` | the fields of an event |
 //! | `operations` | what `f` and `value` mean |
+//! | `kafka` | the same for Jepsen's `kafka` workload |
 //! | `assemble` | pairs invocations with completions |
 //! | `times` | whether the order of the lines can be that in time |
 //! | `expected` | what the model expects a `read` to return |
@@ -27,6 +28,7 @@ mod datum;
 mod direct;
 mod events;
 mod expected;
+mod kafka;
 mod line;
 mod locks;
 mod log;

@@ -8,13 +8,14 @@ use super::reads::Shapes;
 use crate::history::data::{DATA_PREFIX, canonical_number};
 use crate::history::elements;
 use crate::history::jsonl::SINGLE_KEY;
+use crate::kafka::UNKNOWN_OFFSET;
 use crate::{Key, Mop, Op, Ret, Seen, Value};
 use rustc_hash::FxHashMap;
 use std::mem::discriminant;
 use std::sync::Arc;
 
 /// Names of operations, each with those that other tools use.
-const NAMES: [(&str, &[&str]); 25] = [
+const NAMES: [(&str, &[&str]); 27] = [
     ("read", &["r", "get"]),
     ("write", &["w", "put"]),
     ("cas", &["compare-and-set"]),
@@ -35,6 +36,8 @@ const NAMES: [(&str, &[&str]); 25] = [
     ("generate", &[]),
     ("send", &[]),
     ("poll", &[]),
+    ("assign", &[]),
+    ("subscribe", &[]),
     // If there is no such row: a cas from nil.
     ("insert", &[]),
     ("publish", &[]),
@@ -258,19 +261,29 @@ impl Context<'_> {
             Op::Dequeue { .. } | Op::Pop { .. } | Op::Generate { .. } => {
                 Ret::Value(datum.to_value())
             }
-            Op::Send { .. } => match datum {
-                Datum::Int(offset) => Ret::Value(offset.into()),
-                _ => return Err(Misfit::expected("value", "the offset of the record", datum)),
-            },
+            Op::Send { .. } if self.is_strict && !matches!(datum, Datum::Int(_) | Datum::Nil) => {
+                return Err(Misfit::expected("value", "the offset of the record", datum));
+            }
+            Op::Send { .. } => Ret::Value(datum.to_value()),
             Op::Poll { .. } if matches!(datum, Datum::Nil) => Ret::Map([].into()),
             Op::Poll { .. } => {
                 let records = list(datum, RECORDS, |record| match record.exactly() {
-                    Some([Datum::Int(offset), Datum::Int(value)]) => {
-                        Ok((offset.into(), value.into()))
+                    Some([Datum::Int(offset), value])
+                        if !self.is_strict || matches!(value, Datum::Int(_)) =>
+                    {
+                        Ok((offset.into(), value.to_value()))
+                    }
+                    Some([Datum::Nil, Datum::Int(value)]) => {
+                        Ok((UNKNOWN_OFFSET.into(), value.into()))
                     }
                     _ => Err(Misfit::expected("value", RECORDS, record)),
                 });
-                Ret::Map(records?.into())
+                Ret::Map(match records {
+                    Err(_) if !self.is_strict => {
+                        [(UNKNOWN_OFFSET.into(), datum.to_malformed())].into()
+                    }
+                    records => records?.into(),
+                })
             }
             Op::List { .. } => Ret::List(match datum {
                 // One that was never appended to.

@@ -94,12 +94,12 @@ pub enum Op {
     ReadAll { keys: Arc<[Key]> },
     /// Several reads and writes at one moment. `f` = `txn`.
     Txn { ops: Arc<[Mop]> },
-    /// Add a record to a log; gives its offset. `f` = `send`.
+    /// Add a record to a log; gives its offset, or nil or -1 if that is unknown. `f` = `send`.
     Send { key: Key, value: i64 },
     /// Read records of a log from an offset on; gives a [`Ret::Map`] of offsets and values. `f` = `poll`.
     Poll { key: Key, from: i64 },
     /// A call that only its [`Specification`](crate::Specification) understands: its number in the recording, and its input in
-    /// words. No file has these.
+    /// words. The highest ids are reserved for the operations of Jepsen's `kafka` workload; no file has other calls.
     Call {
         key: Key,
         id: usize,
@@ -250,7 +250,7 @@ impl Op {
             Op::Txn { .. } => "txn",
             Op::Send { .. } => "send",
             Op::Poll { .. } => "poll",
-            Op::Call { .. } => "call",
+            Op::Call { id, .. } => crate::kafka::request::name(*id).unwrap_or("call"),
             Op::Publish { .. } => "publish",
             Op::Watch { .. } => "watch",
         }

@@ -4,7 +4,7 @@
 //! [`Structure`] watches events one by one;
 //! [`History::operations`] pairs invocations with completions for the checkers.
 
-use super::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
+use super::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen};
 use std::borrow::Borrow;
 use std::collections::HashMap;
 
@@ -284,10 +284,10 @@ impl Op {
     pub fn returns(&self, ret: &Ret) -> bool {
         match (self, ret) {
             (Op::Acquire { .. } | Op::Call { .. }, Ret::Done | Ret::Value(_)) => true,
-            (Op::Send { .. }, Ret::Value(Value::Int(_))) => true,
+            (Op::Send { .. }, Ret::Value(_)) => true,
             (Op::Poll { .. }, Ret::Map(records)) => records
                 .iter()
-                .all(|record| matches!(record, (Key::Int(_), Value::Int(_)))),
+                .all(|record| matches!(record, (Key::Int(_), _))),
             (
                 Op::Read { .. } | Op::Dequeue { .. } | Op::Pop { .. } | Op::Generate { .. },
                 Ret::Value(_),

@@ -1,6 +1,7 @@
 //! Writes history files, an event at a time, cheaply enough to sit in the path of every operation.
 
 use super::super::{Event, Header, Mop, NemesisEvent, Op, Phase, Ret, Seen, elements};
+use crate::kafka::request::Request;
 use serde::Serialize;
 use std::io::{self, Write};
 
@@ -116,16 +117,33 @@ fn write_event(line: &mut Vec<u8>, event: &Event) {
             Phase::Info(_) => ",\"type\":\"info\",",
         },
     );
-    operation(line, &event.op);
-    match &event.phase {
-        Phase::Ok(ret) if !event.op.gives_nothing() => result(line, &event.op, ret),
-        _ => argument(line, &event.op),
+    if let Some(request) = Request::from_op(&event.op) {
+        kafka_request(line, event, &request);
+    } else {
+        operation(line, &event.op);
+        match &event.phase {
+            Phase::Ok(ret) if !event.op.gives_nothing() => result(line, &event.op, ret),
+            _ => argument(line, &event.op),
+        }
     }
     if let Phase::Fail(reason) | Phase::Info(reason) = &event.phase {
         text(line, ",\"error\":");
         json(line, &reason.0);
     }
     text(line, "}\n");
+}
+
+/// Writes an operation of Jepsen's `kafka` workload in that workload's form.
+fn kafka_request(line: &mut Vec<u8>, event: &Event, request: &Request) {
+    let (value, other) = request.to_json(event.phase != Phase::Invoke);
+    text(line, "\"f\":");
+    json(line, event.op.name());
+    for (name, value) in [("value", value)].into_iter().chain(other) {
+        line.push(b',');
+        json(line, name);
+        line.push(b':');
+        json(line, value);
+    }
 }
 
 /// Which operation on what, up to its value.

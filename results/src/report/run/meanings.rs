@@ -37,6 +37,7 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
         "causal-reverse" => "No write is seen without those that were acknowledged before it.",
         "bounded-staleness" => "Reads may be old, but no older than the bound.",
         "counter-bounds" => "Each read lies between what was added and what may have been.",
+        "g-counter" | "pn-counter" => "The final reads show every acknowledged add.",
         "long-fork" => "No two reads see the same two writes in opposite orders.",
         "monotonic" => "A number that only grows is never seen to shrink.",
         "set-full" => "Every element that was added is seen, and stays.",

@@ -1,0 +1,239 @@
+//! Counters that only have to converge, like Maelstrom's `g-counter` and `pn-counter`.
+//!
+//! A *final* read must return the sum of all acknowledged adds and of some adds with an unknown outcome. Any other read
+//! may miss any add, so it only has to lie between the sums of the negative and of the positive adds invoked so far.
+//!
+//! If the file marks reads with `:final? true`, those are the final ones. Otherwise a read is final if it is the last
+//! operation of its process on that counter. In both cases it must begin after the last acknowledgement.
+
+use crate::findings::{Case, Findings, examine, who};
+use crate::history::Operation;
+use crate::meter::{Exhausted, Meter};
+use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Validity, Value, Verdict};
+use rustc_hash::{FxHashMap, FxHashSet};
+use std::collections::{BTreeMap, HashSet};
+
+/// The name of the event at the end of a history that lists the indices of the reads that its file marked as final.
+pub(crate) const FINAL_READS: &str = "final-reads";
+
+/// Checks `add` and `read` of numbers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ConvergentCounter {
+    pub name: &'static str,
+}
+
+#[derive(Default)]
+struct Counter<'a> {
+    /// The adds that did not fail, in the order of their invocations.
+    adds: Vec<(i128, &'a Operation<'a>)>,
+    reads: Vec<&'a Operation<'a>>,
+    /// The position at which each process invoked its last operation.
+    last: FxHashMap<ProcessId, usize>,
+}
+
+/// The sums that some of the adds so far make, as sorted inclusive ranges with gaps between them.
+struct Sums {
+    ranges: Vec<(i128, i128)>,
+    /// Amounts that are not in the ranges yet.
+    pending: Vec<i128>,
+}
+
+impl Checker for ConvergentCounter {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+        crate::model::of_counters(op)
+    }
+
+    fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
+        crate::counter_bounds::CounterBounds.passes_over(history)
+    }
+
+    fn check(&self, history: &History, budget: Budget) -> Verdict {
+        let marker = history.nemesis.iter().find(|event| event.f == FINAL_READS);
+        let marked = marker.and_then(|event| event.value.as_array());
+        let marked: Option<FxHashSet<u64>> =
+            marked.map(|indices| indices.iter().filter_map(|index| index.as_u64()).collect());
+        examine(history, budget, |operations, meter| {
+            check(operations, marked.as_ref(), meter)
+        })
+    }
+}
+
+/// Returns whether the operations are valid for a counter that only has to converge.
+pub(crate) fn converges(operations: &[Operation<'_>], meter: &mut Meter) -> bool {
+    check(operations, None, meter).is_ok_and(|verdict| verdict.valid == Validity::Valid)
+}
+
+/// `marked` has the indices of the final reads, if the file marks them.
+fn check(
+    operations: &[Operation<'_>],
+    marked: Option<&FxHashSet<u64>>,
+    meter: &mut Meter,
+) -> Result<Verdict, Exhausted> {
+    let mut findings = Findings::of(&[
+        ("not_converged", "final reads are wrong"),
+        ("out_of_bounds", "reads are out of bounds"),
+        ("not_a_number", "reads gave no number"),
+    ]);
+    let counters = counters(operations);
+    let (mut final_reads, mut unread) = (0, None);
+    for (key, counter) in &counters {
+        let count = counter.check(key, marked, &mut findings, meter)?;
+        final_reads += count;
+        if count == 0 {
+            unread.get_or_insert(key);
+        }
+    }
+    let verdict = findings.verdict(|| match unread {
+                Some(key) => Verdict::unknown(format!(
+                    "counter {key} has no final read: after the last acknowledgement, let each client end with a read"
+                )),
+                None if counters.is_empty() => Verdict::unknown("no counter was read"),
+                None => Verdict::valid(),
+            });
+    Ok(verdict
+        .with("counters", counters.len())
+        .with("final_reads", final_reads))
+}
+
+fn counters<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Counter<'a>> {
+    let others = crate::counter_bounds::others(operations);
+    let mut counters: BTreeMap<&Key, Counter<'_>> = BTreeMap::new();
+    for operation in operations {
+        let (Op::Add { key, .. } | Op::Read { key }) = operation.op() else {
+            continue;
+        };
+        if others.contains(key) || !crate::model::of_counters(operation.op()) {
+            continue;
+        }
+        let counter = counters.entry(key).or_default();
+        let process = operation.invocation.process;
+        counter.last.insert(process, operation.invoked_at);
+        match operation.op() {
+            Op::Add { value, .. } if operation.failure().is_none() => {
+                counter.adds.push((i128::from(*value), operation));
+            }
+            Op::Read { .. } if operation.is_ok() => counter.reads.push(operation),
+            _ => {}
+        }
+    }
+    counters.retain(|_, counter| !counter.adds.is_empty() || !counter.reads.is_empty());
+    for counter in counters.values_mut() {
+        counter.reads.sort_by_key(|read| read.completed_at);
+    }
+    counters
+}
+
+impl Counter<'_> {
+    /// Checks all reads, and returns the number of final ones.
+    fn check(
+        &self,
+        key: &Key,
+        marked: Option<&FxHashSet<u64>>,
+        findings: &mut Findings,
+        meter: &mut Meter,
+    ) -> Result<u64, Exhausted> {
+        let acknowledged = self.adds.iter().filter(|(_, add)| add.is_ok());
+        let total: i128 = acknowledged.clone().map(|(amount, _)| amount).sum();
+        let quiet_from = acknowledged.filter_map(|(_, add)| add.completed_at).max();
+        let mut adds = self.adds.iter().peekable();
+        let (mut min, mut max, mut unknown_adds, mut final_reads) = (0, 0, 0, 0);
+        let mut unknown_sums = Sums::new();
+        for read in &self.reads {
+            meter.work(1)?;
+            let is_visible = |add: &Operation<'_>| Some(add.invoked_at) < read.completed_at;
+            while let Some((amount, add)) = adds.next_if(|(_, add)| is_visible(add)) {
+                min += amount.min(&0);
+                max += amount.max(&0);
+                if !add.is_ok() {
+                    unknown_adds += 1;
+                    unknown_sums.pending.push(*amount);
+                }
+            }
+            let is_final = quiet_from < Some(read.invoked_at)
+                && marked.map_or_else(
+                    || self.last[&read.invocation.process] == read.invoked_at,
+                    |marked| marked.contains(&read.invocation.index),
+                );
+            final_reads += u64::from(is_final);
+            let mut report = |kind, problem: String| {
+                let text = format!("{} read counter {key} as {problem}", who(read));
+                findings.add(kind, || Case::new(text, [*read]));
+            };
+            let value = match read.ret() {
+                Some(Ret::Value(Value::Nil)) => 0,
+                Some(Ret::Value(value)) if value.as_integer().is_some() => {
+                    value.as_integer().unwrap_or_default()
+                }
+                Some(Ret::Value(value)) => {
+                    report("not_a_number", value.to_string());
+                    continue;
+                }
+                _ => {
+                    report("not_a_number", "something that is not a number".to_owned());
+                    continue;
+                }
+            };
+            if is_final && !unknown_sums.contains(value - total, meter)? {
+                let unknown = match unknown_adds {
+                    0 => "",
+                    _ => {
+                        ", and no choice of the adds with an unknown outcome makes up the difference"
+                    }
+                };
+                let problem = format!(
+                    "{value} in the end, but the acknowledged adds sum to {total}{unknown}"
+                );
+                report("not_converged", problem);
+            } else if !(min..=max).contains(&value) {
+                let problem = format!("{value}, but the adds invoked by then allow {min}..={max}");
+                report("out_of_bounds", problem);
+            }
+        }
+        Ok(final_reads)
+    }
+}
+
+impl Sums {
+    fn new() -> Self {
+        Self {
+            ranges: vec![(0, 0)],
+            pending: Vec::new(),
+        }
+    }
+
+    /// Returns whether some of the amounts make this sum. Takes in only as many of them as it needs.
+    fn contains(&mut self, sum: i128, meter: &mut Meter) -> Result<bool, Exhausted> {
+        // Small amounts come first: they close the gaps, which keeps the ranges few.
+        self.pending
+            .sort_unstable_by_key(|amount| std::cmp::Reverse(amount.abs()));
+        loop {
+            let at = self.ranges.partition_point(|(_, high)| *high < sum);
+            if self.ranges.get(at).is_some_and(|(low, _)| *low <= sum) {
+                return Ok(true);
+            }
+            let Some(amount) = self.pending.pop() else {
+                return Ok(false);
+            };
+            let count = self.ranges.len();
+            meter.work(count)?;
+            meter.lend(|meter| meter.room::<(i128, i128)>(4 * count))?;
+            self.ranges.extend_from_within(..);
+            for (low, high) in &mut self.ranges[count..] {
+                *low += amount;
+                *high += amount;
+            }
+            self.ranges.sort();
+            self.ranges.dedup_by(|next, kept| {
+                let touches = next.0 <= kept.1 + 1;
+                if touches {
+                    kept.1 = kept.1.max(next.1);
+                }
+                touches
+            });
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Logs whose records have offsets, like the partitions of Kafka.
+//!
+//! Each key is one log. A send adds a unique value and returns its offset; a poll returns consecutive records and may
+//! stop anywhere. Offsets may have gaps. All results must fit one log, in which a record comes after all that were
+//! acknowledged or polled before it was sent.
+//!
+//! Histories come in two forms. In ours, each [`Op::Poll`] names the offset at which it starts. In that of Jepsen and
+//! Maelstrom, a consumer keeps its own positions, and sends and polls may be steps of a transaction.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `request` | the operations of Jepsen's form |
+//! | `collect` | sorts the sends and polls of both forms by log, and tracks the consumers |
+//! | `log` | the rules for one log |
+//! | `commits` | the rule that transactions poll only committed records |
+
+mod collect;
+mod commits;
+mod log;
+pub(crate) mod request;
+
+use crate::findings::{Findings, examine};
+use crate::history::Operation;
+use crate::meter::{Exhausted, Meter};
+use crate::{Budget, Checker, History, Op, Ret, Verdict};
+
+/// Checks sends and polls, in O(n log n).
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Kafka;
+
+type Ref<'a> = &'a Operation<'a>;
+
+impl Checker for Kafka {
+    fn name(&self) -> &'static str {
+        "kafka"
+    }
+
+    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+        matches!(op, Op::Send { .. } | Op::Poll { .. }) || request::is_request(op)
+    }
+
+    fn check(&self, history: &History, budget: Budget) -> Verdict {
+        examine(history, budget, check)
+    }
+}
+
+/// What Kafka's clients report when they do not know the offset of a record.
+pub(crate) const UNKNOWN_OFFSET: i64 = -1;
+
+pub(crate) fn known_offset(offset: i64) -> Option<i64> {
+    (offset != UNKNOWN_OFFSET).then_some(offset)
+}
+
+fn check(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+    let mut collected = collect::collect(operations, meter)?;
+    if let Some(reason) = collected.repeated_send {
+        return Ok(Verdict::unknown(reason));
+    }
+    let mut findings = Findings::of(&[
+        ("lost", "records are lost"),
+        ("duplicated", "records are there again"),
+        ("unexpected", "records were not sent"),
+        ("uncommitted", "records were polled before their commit"),
+        ("reordered", "records are out of order"),
+        ("skipped", "records were skipped"),
+    ]);
+    let committed = commits::proved_by_polls(&collected.logs);
+    if collected.has_mixed_transactions {
+        commits::check(&collected.logs, &mut findings, meter)?;
+    }
+    let context = log::Context {
+        committed: &committed,
+        has_all_polls: collected.unreadable.is_none(),
+    };
+    let (mut acknowledged, mut polled, mut unseen) = (0, 0, 0);
+    let mut doubt = collected.unreadable;
+    for (key, log) in &mut collected.logs {
+        let summary = log.check(key, &context, &mut findings, meter)?;
+        acknowledged += summary.acknowledged;
+        polled += summary.polled;
+        unseen += summary.unseen;
+        doubt = doubt.or(summary.doubt);
+    }
+    let verdict = findings.verdict(|| match (doubt, acknowledged, unseen) {
+        (Some(reason), ..) => Verdict::unknown(reason),
+        (_, 0, _) => Verdict::unknown("no send was acknowledged"),
+        (_, _, 0) => Verdict::valid(),
+        _ => Verdict::unknown(format!(
+            "{unseen} acknowledged records were never polled: in the end, poll each log from its beginning until nothing comes"
+        )),
+    });
+    Ok(verdict
+        .with("logs", collected.logs.len())
+        .with("acknowledged", acknowledged)
+        .with("polled", polled)
+        .with("unseen", unseen))
+}

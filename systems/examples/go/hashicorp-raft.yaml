@@ -1,0 +1,40 @@
+# HashiCorp's Raft library, with hashicorp-raft/main.go around it. ../README.md says how to build that.
+system: hashicorp-raft
+about: a Raft library in Go, with its log in bbolt
+written-for: "1.7"
+port: 8080
+
+defaults: {nodes: 3, rate: 200}
+
+settings:
+  snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: "entries between two snapshots, and kept after one"}
+
+server:
+  paths: ["{here}/bin"]
+  addresses: shared
+  start: [hashicorp-raft, "{node}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}"]
+  lists:
+    peers: {each: "{peer}={peer:9000}"}
+  ready: {post: /ready}
+  status:
+    post: /status
+    leads: {json.leads: true}
+    tells:
+      term: json.term
+      commit: json.commit
+      first-index: json.first
+      last-index: json.last
+      applied: json.applied
+      images-received: json.received
+  transfer: {post: "/transfer/{target}", fail: {status: 409}}
+
+operations:
+  read: {post: "/read/{key|url}", value: json}
+  write: {post: "/write/{key|url}", body: "{value}"}
+  cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
+  append: {post: "/append/{key|url}", body: "{value}"}
+  list: {post: "/list/{key|url}", value: json}
+own:
+  read: {post: "/own-read/{key|url}", value: json}
+  list: {post: "/own-list/{key|url}", value: json}
+fail: {status: 409}

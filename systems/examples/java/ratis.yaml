@@ -1,0 +1,70 @@
+# Apache Ratis, with RatisStore.java around it. ../README.md says what to put into `lib`.
+system: ratis
+about: a Raft library in Java, with its segmented log and gRPC
+written-for: "3.2, 3.3"
+port: 8080
+
+defaults: {nodes: 3, rate: 100, clients: 10, min_ops: 300, stretch: 2, prefill: 256KiB, probe_every: 100ms, status_every: 100ms}
+
+settings:
+  lib: {default: "{here}/lib/ratis", help: the directory with Ratis' archives and the compiled wrapper}
+  snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
+  chunk: {default: 16MB, one-of: [16MB, 16KB], help: maximum size of one request of a snapshot transfer}
+
+server:
+  environment: {CLASSPATH: "{set.lib}:{set.lib}/*"}
+  start:
+    - java
+    - -Xmx192m
+    - -XX:+UseSerialGC
+    - -XX:TieredStopAtLevel=1
+    - -XX:-UsePerfData
+    - -Dsun.net.httpserver.nodelay=true
+    - -Dorg.slf4j.simpleLogger.showDateTime=true
+    - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
+    - RatisStore
+    - "{node}"
+    - "{addr}"
+    - "{data}"
+    - "{peers}"
+    - raft.server.read.option=LINEARIZABLE
+    - raft.server.rpc.timeout.min=500ms
+    - raft.server.rpc.timeout.max=1000ms
+    - raft.server.snapshot.auto.trigger.enabled=true
+    - raft.server.snapshot.auto.trigger.threshold={set.snapshot.entries}
+    - raft.server.snapshot.creation.gap=1
+    - raft.server.snapshot.retention.file.num=2
+    - raft.server.log.purge.upto.snapshot.index=true
+    - raft.server.log.purge.gap=1
+    - raft.server.log.segment.size.max=8KB
+    - raft.server.log.preallocated.size=8KB
+    - raft.server.log.appender.snapshot.chunk.size.max={set.chunk}
+  lists:
+    peers: {each: "{peer}={peer:9000}"}
+  ready: {post: /read/ready}
+  status:
+    post: /status
+    leads: {json.leads: true}
+    tells:
+      leader: json.leader
+      term: json.term
+      commit: json.commit
+      applied: json.applied
+      first-index: json.first
+      last-index: json.last
+      images-received: json.received
+      checkpoints-written: json.written
+  transfer: {post: "/transfer/{target}", fail: {status: 409}}
+  answers-within: 30s
+  late-after: 1s
+
+operations:
+  read: {post: "/read/{key|url}", value: json}
+  write: {post: "/write/{key|url}", body: "{value}"}
+  cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
+  append: {post: "/append/{key|url}", body: "{value}"}
+  list: {post: "/list/{key|url}", value: json}
+own:
+  read: {post: "/own-read/{key|url}", value: json}
+  list: {post: "/own-list/{key|url}", value: json}
+fail: {status: 409}
