@@ -58,6 +58,7 @@ pub mod formats;
 #[cfg(feature = "generate")]
 pub mod generate;
 mod graph;
+mod guided;
 pub mod history;
 pub mod kafka;
 pub mod ledger;

@@ -100,6 +100,10 @@ impl Meter {
         result
     }
 
+    pub fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
     pub fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }

@@ -5,6 +5,7 @@
 mod cases;
 #[path = "../../../judge/src/linearizability/tests/definition.rs"]
 mod definition;
+mod long;
 #[path = "../notation/mod.rs"]
 mod notation;
 mod objects;

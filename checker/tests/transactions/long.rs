@@ -2,7 +2,11 @@
 
 use checker::generate::{self, Kind as Made, Planted};
 use checker::transactions::{Datatype, Isolation, Transactional};
-use checker::{Budget, Checker, Validity};
+use checker::{
+    Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Validity, Value,
+};
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64;
 use std::time::Instant;
 
 const COUNT: usize = if cfg!(debug_assertions) {
@@ -57,5 +61,65 @@ fn long_histories_of_registers_are_decided() {
         ] {
             assert_eq!(judged(shape, planted, model), expected, "{shape:?}");
         }
+    }
+}
+
+/// Each transaction reads from its session's own copy of the registers, which now and then catches up with all that has
+/// committed. That is causally consistent, but far from serializable.
+fn causal_history(transactions: u64) -> History {
+    const KEYS: usize = 500;
+    const SESSIONS: usize = 10;
+    let mut rng = Pcg64::seed_from_u64(1);
+    let mut latest = vec![Value::Nil; KEYS];
+    let mut copies = vec![latest.clone(); SESSIONS];
+    let mut history = History::default();
+    for number in 0..transactions {
+        let session = rng.random_range(0..SESSIONS);
+        let copy = &mut copies[session];
+        if rng.random_bool(0.1) {
+            copy.clone_from(&latest);
+        }
+        let [read, written] = [(); 2].map(|()| rng.random_range(0..KEYS));
+        let value = Value::Int(number as i64);
+        let seen = [Seen::Value(copy[read].clone()), Seen::Done];
+        (copy[written], latest[written]) = (value.clone(), value.clone());
+        let [read, key] = [read, written].map(|key| Key::Int(key as i64));
+        let op = Op::Txn {
+            ops: [Mop::Read { key: read }, Mop::Write { key, value }].into(),
+        };
+        for phase in [Phase::Invoke, Phase::Ok(Ret::Txn(seen.into()))] {
+            let index = history.events.len() as u64;
+            history.events.push(Event {
+                index,
+                time: index,
+                process: ProcessId(session as u64),
+                phase,
+                op: op.clone(),
+            });
+        }
+    }
+    history
+}
+
+#[test]
+fn weak_models_use_the_commit_order_of_the_session_levels() {
+    // More transactions than are ever searched as a whole.
+    let history = causal_history(13_000);
+    for model in [
+        Isolation::MonotonicAtomicView,
+        Isolation::ReadAtomic,
+        Isolation::Causal,
+    ] {
+        let verdict =
+            Transactional::new(Datatype::RwRegister, model).check(&history, Budget::default());
+        assert_eq!(
+            verdict.valid,
+            Validity::Valid,
+            "{model}: {}",
+            verdict.reason
+        );
+        let fractured = judged((1, 5, 0.0), Some(Planted::GSingle), model);
+        let is_forbidden = model != Isolation::MonotonicAtomicView;
+        assert_eq!(fractured == Validity::Invalid, is_forbidden, "{model}");
     }
 }

@@ -105,12 +105,10 @@ pub fn linearization_while<M: Model>(
         if latest.is_none_or(|latest| latest.invoked_at < operation.invoked_at) {
             latest = Some(operation);
         }
-        state = state
-            .step(operation.op(), operation.ret())
-            .ok_or_else(|| Flaw::Impossible {
-                index,
-                state: state.describe(),
-            })?;
+        if !state.step_in_place(operation.op(), operation.ret()) {
+            let state = state.describe();
+            return Err(Flaw::Impossible { index, state });
+        }
     }
     let missing = operations
         .iter()

@@ -236,7 +236,7 @@ fn errors_in_edn_name_their_place() {
         ("{:process}", "h:2:10: a map whose last name has no value"),
         (
             "{:process 7 :type :invoke :f :fly}",
-            "h:2:27: unknown operation :fly; expected read, write, cas, append, list, delete, concat, add, remove, enqueue, dequeue, drain, push, pop, acquire, release, generate, send, poll, insert, publish, watch, transfer, read-all or txn",
+            "h:2:27: unknown operation :fly; expected read, write, cas, append, list, delete, concat, add, remove, enqueue, dequeue, drain, push, pop, acquire, release, generate, send, poll, assign, subscribe, insert, publish, watch, transfer, read-all or txn",
         ),
         ("42", "h:2:1: an event is a map, not 42"),
         (

@@ -16,55 +16,54 @@ pub(crate) mod stack;
 
 use std::time::Instant;
 
-/// Steps that a search may take without getting further, besides [`STALLED_STEPS_PER_OPERATION`].
-const STALLED_STEPS: usize = 1_000;
-/// This bounds the time that is wasted on an invalid history to a multiple of the time for a valid one.
-const STALLED_STEPS_PER_OPERATION: usize = 8;
+/// Bytes that a search holds for each operation, by a generous estimate.
+pub(crate) const BYTES_PER_OPERATION: usize = 256;
 
 /// Steps between two readings of the clock.
-const CLOCK_INTERVAL: usize = 1 << 12;
+const CLOCK_INTERVAL: u64 = 1 << 12;
 
 /// Decides when a search gives up.
-pub(crate) struct Effort {
+#[derive(Debug)]
+pub struct Effort {
     deadline: Instant,
-    max_stalled_steps: usize,
-    pub stalled_steps: usize,
-    pub steps: usize,
-    pub worst: usize,
-    next_clock_reading: usize,
-    /// The furthest position in the history that the search has reached.
-    pub furthest: u32,
+    /// How many steps the search may take without getting further in the history.
+    max_stalled_steps: u64,
+    steps: u64,
+    steps_at_furthest: u64,
+    next_clock_reading: u64,
+    furthest: u32,
 }
 
 impl Effort {
-    pub fn new(operations: usize, deadline: Instant) -> Self {
+    pub(crate) fn new(max_stalled_steps: u64, deadline: Instant) -> Self {
         Self {
             deadline,
-            max_stalled_steps: STALLED_STEPS + STALLED_STEPS_PER_OPERATION * operations,
-            stalled_steps: 0,
+            max_stalled_steps,
             steps: 0,
-            worst: 0,
+            steps_at_furthest: 0,
             next_clock_reading: CLOCK_INTERVAL,
             furthest: 0,
         }
     }
 
+    /// Returns the furthest position in the history that the search has reached, or `None` if none has run.
+    pub(crate) fn furthest(&self) -> Option<usize> {
+        (self.steps > 0).then_some(self.furthest as usize)
+    }
+
     /// Accounts for steps that led to a position in the history. Returns `None` if the search has to give up.
     fn spend(&mut self, steps: usize, position: u32) -> Option<()> {
         if position > self.furthest {
-            self.furthest = position;
-            self.stalled_steps = 0;
+            (self.furthest, self.steps_at_furthest) = (position, self.steps);
         }
-        self.steps += steps;
-        self.stalled_steps += steps;
-        self.worst = self.worst.max(self.stalled_steps);
+        self.steps += steps as u64;
         if self.steps >= self.next_clock_reading {
             self.next_clock_reading = self.steps + CLOCK_INTERVAL;
             if Instant::now() > self.deadline {
                 return None;
             }
         }
-        (self.stalled_steps <= self.max_stalled_steps).then_some(())
+        (self.steps - self.steps_at_furthest <= self.max_stalled_steps).then_some(())
     }
 }
 

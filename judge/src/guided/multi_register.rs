@@ -33,7 +33,10 @@ pub(crate) fn find_order<'a>(
         }
     }
     let mut problem = Problem {
-        times: spans.iter().map(|span| (span.call, span.deadline)).collect(),
+        times: spans
+            .iter()
+            .map(|span| (span.call, span.deadline))
+            .collect(),
         reads: Rows::new(),
         writes: Rows::new(),
         key_of: (0..keys.len() as u32).collect(),
@@ -48,7 +51,10 @@ pub(crate) fn find_order<'a>(
                 key_of.push(key);
                 key_of.len() as ValueId - 1
             });
-            match (written.iter_mut().find(|own| key_of[**own as usize] == key), is_write) {
+            match (
+                written.iter_mut().find(|own| key_of[**own as usize] == key),
+                is_write,
+            ) {
                 (Some(own), true) => *own = value,
                 (None, true) => written.push(value),
                 (Some(own), false) if *own != value => return None,

@@ -208,14 +208,20 @@ impl Queues {
 
     fn pending<'q>(&'q self, row: u32, is_done: &'q [bool]) -> impl Iterator<Item = Txn> + use<'q> {
         let members = &self.rows.row(row)[self.first[row as usize] as usize..];
-        members.iter().copied().filter(|txn| !is_done[*txn as usize])
+        members
+            .iter()
+            .copied()
+            .filter(|txn| !is_done[*txn as usize])
     }
 
     /// Notes that a member of the row has taken effect, or has been taken back. The row is sorted by `time`.
     fn update(&mut self, row: u32, txn: Txn, is_done: &[bool], time: impl Fn(Txn) -> u32) {
         let (members, first) = (self.rows.row(row), &mut self.first[row as usize]);
         if is_done[txn as usize] {
-            while members.get(*first as usize).is_some_and(|txn| is_done[*txn as usize]) {
+            while members
+                .get(*first as usize)
+                .is_some_and(|txn| is_done[*txn as usize])
+            {
                 *first += 1;
             }
         } else {
@@ -335,8 +341,9 @@ impl<'p> Search<'p> {
             let mut rivals = self.key_writers.pending(key, &self.is_done);
             let rival = rivals.find(|rival| *rival != txn)?;
             let is_later = |reader| problem.call(reader) > problem.deadline(rival);
-            (problem.call(rival) < problem.deadline(txn) && self.dependents(value, txn).any(is_later))
-                .then_some(Obstacle::Txn(rival, key))
+            (problem.call(rival) < problem.deadline(txn)
+                && self.dependents(value, txn).any(is_later))
+            .then_some(Obstacle::Txn(rival, key))
         })
     }
 
@@ -365,7 +372,9 @@ impl<'p> Search<'p> {
         if self.take_harmless(target) {
             return Ok(());
         }
-        if !self.failed.is_empty() && let Some(conflict) = self.failed.get(&self.hash) {
+        if !self.failed.is_empty()
+            && let Some(conflict) = self.failed.get(&self.hash)
+        {
             return Err(*conflict);
         }
         let start = self.alternatives.len();
@@ -406,7 +415,8 @@ impl<'p> Search<'p> {
             Some(Obstacle::Txn(other, _)) => next(other),
             Some(Obstacle::Value(value)) => {
                 let suppliers = self.suppliers(value, time);
-                let suppliers = suppliers.filter(|other| *other != txn && self.problem.deadline(*other) != NEVER);
+                let suppliers = suppliers
+                    .filter(|other| *other != txn && self.problem.deadline(*other) != NEVER);
                 let steps = suppliers.filter_map(|other| Some((self.rank(other), next(other)?)));
                 steps.min().map(|(_, step)| step)
             }
@@ -438,7 +448,9 @@ impl<'p> Search<'p> {
             self.alternatives.truncate(step.alternatives as usize);
             effort.spend(1, 0)?;
             if self.problem.deadline(self.target()?) < self.problem.call(stuck) {
-                let Some(fewer) = extra.checked_sub(1) else { break };
+                let Some(fewer) = extra.checked_sub(1) else {
+                    break;
+                };
                 extra = fewer;
             }
         }
@@ -471,9 +483,16 @@ impl<'p> Search<'p> {
                     add(&mut members, other);
                 }
                 None => {
-                    self.alternatives.extend((tried != Some(txn)).then_some(txn));
-                    let optional = self.detour.iter().flat_map(|_| self.latest_pending(&self.optional, time));
-                    let others = self.open(time).chain(optional).filter(|other| problem.conflict(txn, *other));
+                    self.alternatives
+                        .extend((tried != Some(txn)).then_some(txn));
+                    let optional = self
+                        .detour
+                        .iter()
+                        .flat_map(|_| self.latest_pending(&self.optional, time));
+                    let others = self
+                        .open(time)
+                        .chain(optional)
+                        .filter(|other| problem.conflict(txn, *other));
                     others.for_each(|other| add(&mut members, other));
                 }
             }
@@ -568,7 +587,8 @@ impl<'p> Search<'p> {
         }
         for &value in problem.writes.row(txn) {
             self.writers.update(value, txn, is_done, call);
-            self.key_writers.update(problem.key(value), txn, is_done, deadline);
+            self.key_writers
+                .update(problem.key(value), txn, is_done, deadline);
         }
     }
 }

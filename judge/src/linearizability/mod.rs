@@ -6,6 +6,7 @@
 //! | where | what |
 //! |---|---|
 //! | [`special`](crate::special) | answers for some objects that need no search |
+//! | `heuristic` | runs the model's own search for an order first, where it has one |
 //! | `entries` | the operations of an object that happened, or may have, and what they do |
 //! | `look_ahead`, `zones`, `chains`, `overwritten` | what the whole history tells of objects that hold one value: often the answer |
 //! | `schedule` | who can take effect when, as bare numbers |
@@ -24,6 +25,7 @@ mod depth;
 mod entries;
 pub(crate) mod explain;
 mod few;
+mod heuristic;
 mod look_ahead;
 mod memo;
 mod moves;
@@ -211,7 +213,11 @@ impl<M: Model> Linearizable<M> {
         let judged = |at: usize| {
             let operations = &objects[at].operations;
             let limits = go.limits(operations.len());
-            (at, self.judge_one(operations, NEVER, limits))
+            let found = self.try_heuristic(operations, limits);
+            (
+                at,
+                found.unwrap_or_else(|| self.judge_one(operations, NEVER, limits)),
+            )
         };
         if threads == 1 {
             return undecided.iter().map(|at| judged(*at)).collect();

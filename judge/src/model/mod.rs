@@ -68,6 +68,7 @@ pub use semaphore::Semaphore;
 pub use set::Set;
 pub use stack::Stack;
 
+use crate::guided::Effort;
 use crate::history::Operation;
 use crate::special::Decision;
 pub use crate::special::texts::Alike;
@@ -87,6 +88,12 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     ///
     /// Must agree with [`Op::is_read_only`]: such an operation leaves the state as it is.
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self>;
+
+    /// Does the same as [`step`](Self::step) without copying the state. Returns `false`, and leaves the state as it
+    /// was, if the operation is impossible. Worth overriding where the state can be large.
+    fn step_in_place(&mut self, op: &Op, ret: Option<&Ret>) -> bool {
+        self.step(op, ret).map(|next| *self = next).is_some()
+    }
 
     /// Returns whether the model can use this result. A history with a result that it cannot use is not valid, and
     /// [`check_all`](crate::check_all) names the operation.
@@ -125,6 +132,16 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     /// that can be told without a search (see [`special`](crate::special)). Only what happened before
     /// position `end` of the history counts. `None`: search.
     fn decide(&self, _operations: &[Operation<'_>], _end: u32) -> Option<Decision> {
+        None
+    }
+
+    /// Looks for a linearization by a heuristic that knows the model. `None` proves nothing.
+    #[doc(hidden)]
+    fn find_order(
+        &self,
+        _operations: &[Operation<'_>],
+        _effort: &mut Effort,
+    ) -> Option<Vec<usize>> {
         None
     }
 

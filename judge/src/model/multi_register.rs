@@ -1,6 +1,9 @@
 //! Registers that are used together.
 
 use super::Model;
+use crate::guided::{self, Effort};
+use crate::history::Operation;
+use crate::special::{NEVER, spans};
 use crate::{Key, Mop, Op, Ret, Seen, Value};
 
 /// Many registers as one object: transactions of reads and writes, reads of several, and all that one
@@ -43,6 +46,27 @@ impl MultiRegister {
         }
     }
 
+    /// Applies an operation. A transaction that is impossible may have been applied in part.
+    fn apply(&mut self, op: &Op, ret: Option<&Ret>) -> Option<()> {
+        match (op, ret) {
+            (Op::Read { .. } | Op::ReadAll { .. }, None) => {}
+            (Op::Read { key }, Some(Ret::Value(value))) if self.get(key) == value => {}
+            (Op::ReadAll { .. }, Some(Ret::Map(seen)))
+                if seen.iter().all(|(key, value)| self.get(key) == value) => {}
+            (Op::Write { key, value }, None | Some(Ret::Done)) => self.set(key, value.clone()),
+            (Op::Cas { key, from, to }, None | Some(Ret::Done)) if self.get(key) == from => {
+                self.set(key, to.clone());
+            }
+            (Op::Delete { key }, None | Some(Ret::Done)) => self.set(key, Value::Nil),
+            (Op::Txn { ops }, None) => self.transact(ops, None)?,
+            (Op::Txn { ops }, Some(Ret::Txn(seen))) if seen.len() == ops.len() => {
+                self.transact(ops, Some(seen))?;
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
     fn transact(&mut self, ops: &[Mop], seen: Option<&[Seen]>) -> Option<()> {
         for (at, op) in ops.iter().enumerate() {
             match (op, seen.map(|seen| seen.get(at))) {
@@ -63,23 +87,29 @@ impl Model for MultiRegister {
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         let mut next = self.clone();
-        match (op, ret) {
-            (Op::Read { .. } | Op::ReadAll { .. }, None) => {}
-            (Op::Read { key }, Some(Ret::Value(value))) if self.get(key) == value => {}
-            (Op::ReadAll { .. }, Some(Ret::Map(seen)))
-                if seen.iter().all(|(key, value)| self.get(key) == value) => {}
-            (Op::Write { key, value }, None | Some(Ret::Done)) => next.set(key, value.clone()),
-            (Op::Cas { key, from, to }, None | Some(Ret::Done)) if self.get(key) == from => {
-                next.set(key, to.clone());
-            }
-            (Op::Delete { key }, None | Some(Ret::Done)) => next.set(key, Value::Nil),
-            (Op::Txn { ops }, None) => next.transact(ops, None)?,
-            (Op::Txn { ops }, Some(Ret::Txn(seen))) if seen.len() == ops.len() => {
-                next.transact(ops, Some(seen))?;
-            }
-            _ => return None,
-        }
+        next.apply(op, ret)?;
         Some(next)
+    }
+
+    fn step_in_place(&mut self, op: &Op, ret: Option<&Ret>) -> bool {
+        let Op::Txn { ops } = op else {
+            return self.apply(op, ret).is_some();
+        };
+        let writes = ops.iter().filter(|op| matches!(op, Mop::Write { .. }));
+        let before: Vec<_> = writes
+            .map(|op| (op.key(), self.get(op.key()).clone()))
+            .collect();
+        let is_possible = self.apply(op, ret).is_some();
+        if !is_possible {
+            before
+                .into_iter()
+                .for_each(|(key, value)| self.set(key, value));
+        }
+        is_possible
+    }
+
+    fn find_order(&self, operations: &[Operation<'_>], effort: &mut Effort) -> Option<Vec<usize>> {
+        guided::multi_register::find_order(spans(operations, NEVER), |key| self.get(key), effort)
     }
 
     fn understands(_op: &Op, ret: &Ret) -> bool {

@@ -1,6 +1,9 @@
 //! Last in, first out.
 
 use super::Model;
+use crate::guided::{self, Effort};
+use crate::history::Operation;
+use crate::special::{NEVER, spans};
 use crate::{Op, Ret, Value};
 
 /// A stack that is empty at first. A pop that gives nil found it empty.
@@ -14,19 +17,22 @@ impl Model for Stack {
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         let mut next = self.clone();
+        next.step_in_place(op, ret).then_some(next)
+    }
+
+    fn step_in_place(&mut self, op: &Op, ret: Option<&Ret>) -> bool {
+        let top = self.values.last().unwrap_or(&Value::Nil);
         match (op, ret) {
-            (Op::Push { value, .. }, None | Some(Ret::Done)) => next.values.push(value.clone()),
-            (Op::Pop { .. }, None) => {
-                next.values.pop();
-            }
-            (Op::Pop { .. }, Some(Ret::Value(seen))) => {
-                if next.values.pop().unwrap_or(Value::Nil) != *seen {
-                    return None;
-                }
-            }
-            _ => return None,
+            (Op::Push { value, .. }, None | Some(Ret::Done)) => self.values.push(value.clone()),
+            (Op::Pop { .. }, None) => drop(self.values.pop()),
+            (Op::Pop { .. }, Some(Ret::Value(seen))) if top == seen => drop(self.values.pop()),
+            _ => return false,
         }
-        Some(next)
+        true
+    }
+
+    fn find_order(&self, operations: &[Operation<'_>], effort: &mut Effort) -> Option<Vec<usize>> {
+        guided::stack::find_order(&spans(operations, NEVER), effort)
     }
 
     fn memory(&self) -> usize {

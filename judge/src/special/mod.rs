@@ -16,7 +16,7 @@
 //!
 //! Registers have theirs beside the search, which needs it too: unique values are looked at there. There
 //! is none for stacks: the known ones take O(n²) and their proofs have been wrong before (Abdulla et al.
-//! 2025 give counterexamples), so stacks are searched.
+//! 2025 give counterexamples), so stacks are searched, first by a heuristic that knows them.
 //!
 //! [`texts`] is no decider: it makes key-value histories with concatenations into register histories, for
 //! the search to look ahead in.

@@ -152,6 +152,11 @@ impl Transactional {
             Some(versions) => versions,
             None => data.versions(meter)?,
         };
+        let may_be_strict = executed.is_some() && findings.found.components == 0;
+        if may_be_strict && order::has_strict_order(data.transactions(), &versions, meter)? {
+            findings.order = Order::Cycles;
+            return Ok(());
+        }
         match order::decide(data, &versions, executed, self.model, meter)? {
             Some(Answer::Allowed) => findings.order = Order::Cycles,
             Some(Answer::Forbidden(anomaly)) => {

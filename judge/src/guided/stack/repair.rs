@@ -75,7 +75,11 @@ impl Repair {
             let max_cost = if rescued.is_some() {
                 self.cost - 1
             } else {
-                let Strategy { max_cost, worsening_odds, .. } = self.strategy;
+                let Strategy {
+                    max_cost,
+                    worsening_odds,
+                    ..
+                } = self.strategy;
                 self.cost + u32::from(self.cost <= max_cost && self.random(worsening_odds) == 0)
             };
             if self.try_changes(sweep, max_cost, effort)? {
@@ -106,7 +110,12 @@ impl Repair {
     }
 
     /// Sometimes lets the stuck pop use optional operations. The fewer are left, the longer it tries without them.
-    fn propose_rescue(&mut self, sweep: &mut Sweep<'_>, violation: usize, attempt: u32) -> Option<OpId> {
+    fn propose_rescue(
+        &mut self,
+        sweep: &mut Sweep<'_>,
+        violation: usize,
+        attempt: u32,
+    ) -> Option<OpId> {
         let Violation { pop, spare, .. } = self.violations[violation];
         let (rescue, spare) = *spare.get(self.random(8) as usize)?;
         if spare == 0 || attempt < ATTEMPTS_BEFORE_RESCUE / (1 + spare / 8).saturating_pow(2) {
@@ -149,7 +158,8 @@ impl Repair {
                 continue;
             };
             let pop = problem.get(id);
-            if pop.is_push || pop.call >= self.horizon || !(allows_any_value || pop.value == value) {
+            if pop.is_push || pop.call >= self.horizon || !(allows_any_value || pop.value == value)
+            {
                 continue;
             }
             let choice = Choice {
@@ -159,14 +169,21 @@ impl Repair {
                     _ => pop.call + self.random(pop.deadline - pop.call + 1),
                 },
                 skip: [0, 0, 0, 1, 1, 2, 3, u8::MAX][self.random(8) as usize],
-                rescue: sweep.choices[id as usize].rescue.filter(|_| self.random(2) == 0),
+                rescue: sweep.choices[id as usize]
+                    .rescue
+                    .filter(|_| self.random(2) == 0),
             };
             return self.replace(sweep, id, choice);
         }
     }
 
     /// Repeats the sweep with the changed choices. Keeps them, or restores the old ones and returns `false`.
-    fn try_changes(&mut self, sweep: &mut Sweep<'_>, max_cost: u32, effort: &mut Effort) -> Option<bool> {
+    fn try_changes(
+        &mut self,
+        sweep: &mut Sweep<'_>,
+        max_cost: u32,
+        effort: &mut Effort,
+    ) -> Option<bool> {
         effort.spend(1, 0)?;
         let changed = self.replaced.iter().map(|(id, _)| sweep.problem.get(*id));
         let Some(from) = changed.clone().map(|pop| pop.call).min() else {
@@ -185,7 +202,8 @@ impl Repair {
             is_kept = !has_no_effect && sweep.cost() <= max_cost;
         }
         if is_kept {
-            self.hashes.truncate(from as usize / CHECKPOINT_INTERVAL + 1);
+            self.hashes
+                .truncate(from as usize / CHECKPOINT_INTERVAL + 1);
             self.replaced.clear();
             self.accept(sweep);
         } else {
@@ -203,7 +221,8 @@ impl Repair {
         (self.cost, self.stale_from) = (sweep.cost(), sweep.time);
         self.violations.clone_from(&sweep.violations);
         let new = &sweep.checkpoints[self.hashes.len()..];
-        self.hashes.extend(new.iter().map(|checkpoint| checkpoint.hash));
+        self.hashes
+            .extend(new.iter().map(|checkpoint| checkpoint.hash));
     }
 
     /// Forgets the choices from before the violations on. Every second retreat from one obstacle goes four times as
@@ -225,13 +244,21 @@ impl Repair {
             sweep.choices[id as usize] = Choice::default();
             from = from.min(problem.get(id).call);
         }
-        self.rescued.retain(|pop| sweep.choices[*pop as usize].rescue.is_some());
+        self.rescued
+            .retain(|pop| sweep.choices[*pop as usize].rescue.is_some());
         sweep.rewind(from);
         self.hashes.truncate(sweep.checkpoints.len());
     }
 
     fn set_rescue(&mut self, sweep: &mut Sweep<'_>, pop: OpId, rescue: Option<Rescue>) {
-        self.replace(sweep, pop, Choice { rescue, ..Choice::default() });
+        self.replace(
+            sweep,
+            pop,
+            Choice {
+                rescue,
+                ..Choice::default()
+            },
+        );
     }
 
     fn replace(&mut self, sweep: &mut Sweep<'_>, pop: OpId, choice: Choice) {

@@ -177,9 +177,13 @@ impl<'p> Sweep<'p> {
     fn spare(&self, rescue: Rescue, value: u32) -> u32 {
         match rescue {
             Rescue::Pops => called_by(&self.problem.optional_pops, self.time) - self.used_pops,
-            Rescue::Push => self.problem.optional_pushes.get(&value).map_or(0, |pushes| {
-                called_by(pushes, self.time) - self.used_pushes[value as usize]
-            }),
+            Rescue::Push => self
+                .problem
+                .optional_pushes
+                .get(&value)
+                .map_or(0, |pushes| {
+                    called_by(pushes, self.time) - self.used_pushes[value as usize]
+                }),
         }
     }
 
@@ -219,7 +223,8 @@ impl<'p> Sweep<'p> {
     /// Lets open pops take effect for as long as one can, the most urgent first. Only those of `value` can go first,
     /// unless they were waiting for something else than an element.
     fn take_pops(&mut self, mut value: u32) {
-        let has_optional = !self.problem.optional_pops.is_empty() || !self.problem.optional_pushes.is_empty();
+        let has_optional =
+            !self.problem.optional_pops.is_empty() || !self.problem.optional_pushes.is_empty();
         loop {
             let mut best: Option<(u32, OpId, Source)> = None;
             for &(id, _) in &self.open {
@@ -228,8 +233,12 @@ impl<'p> Sweep<'p> {
                     continue;
                 }
                 let wait_until = self.choices[id as usize].wait_until;
-                let may_be_ready = value == ANY_VALUE || value == pop.value || wait_until > 0 || has_optional;
-                if may_be_ready && wait_until <= self.time && let Some(source) = self.source(id) {
+                let may_be_ready =
+                    value == ANY_VALUE || value == pop.value || wait_until > 0 || has_optional;
+                if may_be_ready
+                    && wait_until <= self.time
+                    && let Some(source) = self.source(id)
+                {
                     best = Some((pop.deadline, id, source));
                 }
             }
@@ -277,15 +286,21 @@ impl<'p> Sweep<'p> {
             return Some(Source::Optional);
         }
         let may_remove = |element: &Element| {
-            rescue == Some(Rescue::Pops) || uses[element.value as usize].last_pop_deadline < self.time
+            rescue == Some(Rescue::Pops)
+                || uses[element.value as usize].last_pop_deadline < self.time
         };
-        self.can_uncover(value, may_remove).then_some(Source::Uncovered)
+        self.can_uncover(value, may_remove)
+            .then_some(Source::Uncovered)
     }
 
     /// Returns whether optional pops can remove all elements that must be above the first with this value.
     fn can_uncover(&self, value: u32, may_remove: impl Fn(&Element) -> bool) -> bool {
         let spare = &self.problem.optional_pops[self.used_pops as usize..];
-        let has_spare = |count: usize| spare.get(count - 1).is_some_and(|(from, _)| *from <= self.time);
+        let has_spare = |count: usize| {
+            spare
+                .get(count - 1)
+                .is_some_and(|(from, _)| *from <= self.time)
+        };
         if !has_spare(1) {
             return false;
         }
@@ -314,8 +329,12 @@ impl<'p> Sweep<'p> {
 
     /// Iterates over the depths of the elements that must be above the first with this value.
     fn blockers(&self, value: u32, latest: u32) -> impl Iterator<Item = usize> {
-        let above = self.stack().take_while(move |element| element.value != value);
-        let blockers = above.enumerate().filter(move |(_, element)| element.earliest >= latest);
+        let above = self
+            .stack()
+            .take_while(move |element| element.value != value);
+        let blockers = above
+            .enumerate()
+            .filter(move |(_, element)| element.earliest >= latest);
         blockers.map(|(depth, _)| depth)
     }
 
@@ -343,7 +362,9 @@ impl<'p> Sweep<'p> {
     fn uncover_and_remove(&mut self, value: u32) {
         let latest = self.pushed_by(value).unwrap_or(0);
         loop {
-            let Some(depth) = self.blockers(value, latest).next() else { break };
+            let Some(depth) = self.blockers(value, latest).next() else {
+                break;
+            };
             self.remove(depth);
             let (_, at) = self.problem.optional_pops[self.used_pops as usize];
             self.used_pops += 1;
@@ -360,7 +381,9 @@ impl<'p> Sweep<'p> {
     fn force(&mut self, pop: OpId) {
         let value = self.problem.get(pop).value;
         let depth = self.stack().position(|element| element.value == value);
-        let blockers = self.pushed_by(value).map(|latest| self.blockers(value, latest).count());
+        let blockers = self
+            .pushed_by(value)
+            .map(|latest| self.blockers(value, latest).count());
         let shown = depth.or(blockers).unwrap_or(0) + 2;
         self.violations.push(Violation {
             pop,
@@ -415,7 +438,10 @@ impl<'p> Sweep<'p> {
     }
 
     fn save(&mut self) {
-        let open = self.open.iter().map(|(id, earliest)| mix(pair(*id, *earliest)));
+        let open = self
+            .open
+            .iter()
+            .map(|(id, earliest)| mix(pair(*id, *earliest)));
         let counts = pair(self.cost(), self.decisions.len() as u32);
         self.checkpoints.push(Checkpoint {
             hash: open.fold(self.stack_hash() ^ counts, |all, one| all ^ one),
@@ -443,7 +469,8 @@ impl<'p> Sweep<'p> {
         self.elements.truncate(checkpoint.elements as usize);
         self.violations.truncate(checkpoint.violations as usize);
         self.open.clear();
-        self.open.extend(&self.saved_open[checkpoint.saved_open as usize..]);
+        self.open
+            .extend(&self.saved_open[checkpoint.saved_open as usize..]);
         for decision in self.decisions.drain(checkpoint.decisions as usize..) {
             if let Decision::Used { value } = decision {
                 self.used_pushes[value as usize] -= 1;
@@ -470,4 +497,3 @@ impl<'p> Sweep<'p> {
         order.into_iter().map(|(.., at)| at as usize).collect()
     }
 }
-

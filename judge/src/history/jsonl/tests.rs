@@ -164,7 +164,7 @@ fn errors_name_the_place_and_what_was_expected() {
         ),
         (
             r#"{"process":1,"type":"invoke","f":"drop"}"#,
-            r#"h.jsonl:2:30: unknown operation "drop"; expected read, write, cas, append, list, delete, concat, add, remove, enqueue, dequeue, drain, push, pop, acquire, release, generate, send, poll, insert, publish, watch, transfer, read-all or txn"#,
+            r#"h.jsonl:2:30: unknown operation "drop"; expected read, write, cas, append, list, delete, concat, add, remove, enqueue, dequeue, drain, push, pop, acquire, release, generate, send, poll, assign, subscribe, insert, publish, watch, transfer, read-all or txn"#,
         ),
         (
             r#"{"process":1,"type":"invoke","f":"cas","key":1,"value":[1]}"#,

@@ -12,6 +12,7 @@ mod table;
 
 use super::infer::{Doubts, Evidence, Sightings, registers, time};
 use super::intern::{self, Action, KeyId, Transactions, TxnId, Unfit};
+use super::order::Versions;
 use super::{Datatype, Name};
 use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
@@ -50,7 +51,8 @@ impl CommitOrder {
         let (mut sightings, mut doubts) = (Sightings::default(), Doubts::default());
         let data = registers::infer(&mut transactions, &mut sightings, &mut doubts, meter)?;
         let violation = match wrong_read(data.transactions(), &sightings) {
-            None => accesses(&data, meter)?.violation(self, &data, meter)?,
+            None => accesses(&data, &data.versions(meter)?, true, meter)?
+                .violation(self, &data, meter)?,
             wrong => wrong,
         };
         let all = &data.transactions().all;
@@ -64,6 +66,20 @@ impl CommitOrder {
         Ok(verdict
             .with("transactions", all.len())
             .with("committed", committed))
+    }
+
+    /// Returns whether it finds a commit order that satisfies the level without its demands on sessions.
+    ///
+    /// The vector clocks of causal consistency grow with the sessions, so that level keeps them: it then demands more,
+    /// and `false` proves nothing.
+    pub(super) fn holds_without_sessions(
+        self,
+        data: &impl Evidence,
+        versions: &Versions,
+        meter: &mut Meter,
+    ) -> Result<bool, Exhausted> {
+        let accesses = accesses(data, versions, self == Self::Causal, meter)?;
+        Ok(accesses.violation(self, data, meter)?.is_none())
     }
 
     fn violated(self, (why, operations): Violation) -> Verdict {
@@ -101,8 +117,14 @@ fn wrong_read(transactions: &Transactions<'_>, sightings: &Sightings) -> Option<
     None
 }
 
-fn accesses(data: &impl Evidence, meter: &mut Meter) -> Result<Accesses, Exhausted> {
-    let (transactions, versions) = (data.transactions(), data.versions(meter)?);
+/// Without `has_sessions`, each transaction is a session of its own.
+fn accesses(
+    data: &impl Evidence,
+    versions: &Versions,
+    has_sessions: bool,
+    meter: &mut Meter,
+) -> Result<Accesses, Exhausted> {
+    let transactions = data.transactions();
     let initial = transactions.all.len() as u32;
     let (mut reads, mut writes, mut own) = (Rows::new(), Rows::new(), Vec::new());
     let (mut sessions, mut members) = (FxHashMap::default(), Vec::new());
@@ -110,7 +132,12 @@ fn accesses(data: &impl Evidence, meter: &mut Meter) -> Result<Accesses, Exhaust
         if id.0 != initial && transactions.happened(id) {
             meter.work(transactions.steps(id).len())?;
             let next = sessions.len() as u32;
-            members.push((*sessions.entry(data.process(id.0)).or_insert(next), id.0));
+            let session = if has_sessions {
+                data.process(id.0)
+            } else {
+                id.0.into()
+            };
+            members.push((*sessions.entry(session).or_insert(next), id.0));
             data.reads(id, &mut own);
             for read in own.drain(..) {
                 reads.push((

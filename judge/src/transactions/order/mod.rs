@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `versions` | who wrote what, and who read it |
 //! | `sweep` | executes all transactions in the course of time: mostly that is an order already |
+//! | `strict` | the same with a search, for long histories of registers |
 //! | `law` | what each model demands of an order |
 //! | `part` | some transactions with all that has to hold between them |
 //! | `search`, `reach`, `arrange` | an order for a part, or a circle of what must be |
@@ -22,12 +23,14 @@ mod part;
 mod proof;
 mod reach;
 mod search;
+mod strict;
 mod sweep;
 mod versions;
 
 pub(super) use versions::{INITIAL, Read, Version, VersionId, Versions, number};
 
 use super::Anomaly;
+use super::commit_order::CommitOrder;
 use super::infer::Evidence;
 use super::intern::{Transactions, TxnId};
 use super::models::Isolation;
@@ -68,6 +71,55 @@ pub(super) fn execute(
     })
 }
 
+/// Returns whether the transactions have a strictly serializable order that a search finds quickly.
+pub(super) fn has_strict_order(
+    transactions: &Transactions<'_>,
+    versions: &Versions,
+    meter: &mut Meter,
+) -> Result<bool, Exhausted> {
+    let is_long = transactions.all.len() > WHOLE_MAX;
+    Ok(is_long && transactions.has_time && strict::has_order(transactions, versions, meter)?)
+}
+
+/// Returns whether a commit order, which needs no search, satisfies a weak model.
+fn has_commit_order(
+    law: Law,
+    data: &impl Evidence,
+    versions: &Versions,
+    meter: &mut Meter,
+) -> Result<bool, Exhausted> {
+    let level = match law.held {
+        Held::EarlierSources => CommitOrder::ReadCommitted,
+        Held::Sources => CommitOrder::ReadAtomic,
+        Held::Causes => CommitOrder::Causal,
+        _ => return Ok(false),
+    };
+    meter.lend(|meter| level.holds_without_sessions(data, versions, meter))
+}
+
+/// Tries the models that imply a weak one and have a search for long histories. A violation of these proves nothing.
+fn by_stronger_model(
+    model: Isolation,
+    order: &[TxnId],
+    data: &impl Evidence,
+    versions: &Versions,
+    meter: &mut Meter,
+) -> Result<Answer, Exhausted> {
+    use Isolation::{Prefix, Serializable, SnapshotIsolation};
+    let stronger = [SnapshotIsolation, Serializable, Prefix].into_iter();
+    for law in stronger
+        .filter(|stronger| stronger.implies(model))
+        .filter_map(Law::of)
+    {
+        if let Answer::Allowed =
+            meter.lend(|meter| knots::mend(law, order, data, versions, meter))?
+        {
+            return Ok(Answer::Allowed);
+        }
+    }
+    Ok(Answer::Open(TOO_MANY_ORDERS.to_owned()))
+}
+
 const TOO_MANY_ORDERS: &str =
     "too many orders of what was written are possible to try them all, and none was found";
 
@@ -96,6 +148,10 @@ pub(super) fn decide(
         .collect();
     let mut answer = Answer::Open(TOO_MANY_ORDERS.to_owned());
     if members.len() > WHOLE_MAX {
+        let is_of_registers = versions.certain.is_empty();
+        if is_of_registers && has_commit_order(law, data, versions, meter)? {
+            return Ok(Some(Answer::Allowed));
+        }
         // Real time leaves the fewest orders open, and one that keeps it is good for every model.
         let strict = Law::of(Isolation::StrictSerializable).unwrap_or(law);
         let order = match executed {
@@ -106,6 +162,9 @@ pub(super) fn decide(
         if !matches!(answer, Answer::Allowed) && law != strict {
             answer = match law.held {
                 Held::All => knots::mend(law, &order, data, versions, meter)?,
+                _ if members.len() > WHOLE_AT_LAST_MAX => {
+                    by_stronger_model(model, &order, data, versions, meter)?
+                }
                 _ => Answer::Open(TOO_MANY_ORDERS.to_owned()),
             };
         }

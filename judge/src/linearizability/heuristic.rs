@@ -1,0 +1,70 @@
+//! Runs a model's own search for an order ([`guided`](crate::guided)) before the general one.
+
+use super::Linearizable;
+use super::entries::position;
+use super::search::{Answer, Limits, SearchResult};
+use crate::explain::traces::Traces;
+use crate::explain::verify::linearization;
+use crate::guided::{BYTES_PER_OPERATION, Effort};
+use crate::history::Operation;
+use crate::model::Model;
+
+/// From this many operations on, it looks for a violation where the heuristic stalls before it lets it try hard.
+const MIN_OPERATIONS_TO_REFUTE: u64 = 8_000;
+
+/// Steps for each operation that the heuristic may take without progress when it first tries hard.
+const STALLED_STEPS_PER_OPERATION: u64 = 8;
+
+impl<M: Model> Linearizable<M> {
+    /// Returns a verified order, or a few operations that have none. `None` leaves the object to the general search.
+    pub(super) fn try_heuristic(
+        &self,
+        operations: &[Operation<'_>],
+        limits: Limits,
+    ) -> Option<SearchResult> {
+        if operations.len() * BYTES_PER_OPERATION > limits.memory {
+            return None;
+        }
+        let attempt = |max_stalled_steps| {
+            let mut effort = Effort::new(max_stalled_steps, limits.deadline);
+            let order = self.initial.find_order(operations, &mut effort);
+            let order =
+                order.filter(|order| linearization(&self.initial, operations, order).is_ok());
+            let order = order.ok_or(effort.furthest())?;
+            Ok(Answer::Linearizable(order.into_iter().map(position).collect()).into())
+        };
+        let count = operations.len() as u64;
+        if limits.tried > 0 {
+            return attempt(2 * limits.configurations).ok();
+        }
+        if count >= MIN_OPERATIONS_TO_REFUTE {
+            let furthest: Option<usize> = match attempt(count / 8) {
+                Ok(found) => return Some(found),
+                Err(furthest) => furthest,
+            };
+            if let Some(near) = self.refute_at(operations, furthest?, limits) {
+                let refuted = Answer::NotLinearizable.into();
+                return Some(SearchResult { near, ..refuted });
+            }
+        }
+        attempt(STALLED_STEPS_PER_OPERATION * count).ok()
+    }
+
+    /// Looks for a few operations without a linearization, near the one that completes at a position.
+    fn refute_at(
+        &self,
+        operations: &[Operation<'_>],
+        at: usize,
+        limits: Limits,
+    ) -> Option<Vec<u32>> {
+        let stuck = operations
+            .iter()
+            .position(|one| one.completed_at == Some(at))?;
+        self.few(
+            operations,
+            &Traces::under::<M>(operations),
+            position(stuck),
+            limits,
+        )
+    }
+}
