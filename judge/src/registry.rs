@@ -60,7 +60,7 @@ pub const MODELS: &[(&str, &str)] = &[
     ("g-counter", "the same as pn-counter"),
     (
         "kafka",
-        "send and poll, by offset or with Jepsen's assign, subscribe and transactions: no record is lost, duplicated, skipped, reordered or polled uncommitted",
+        "send and poll, by offset or with Jepsen's assign, subscribe and transactions: no record is lost, duplicated, skipped, reordered or polled uncommitted; `kafka=allow-unseen`: the last records need not be polled",
     ),
     (
         "key-value",
@@ -219,6 +219,7 @@ fn without_search(name: &str, argument: Option<&str>) -> Option<Box<dyn Checker>
         ("g-counter", None) => Box::new(ConvergentCounter { name: "g-counter" }),
         ("pn-counter", None) => Box::new(ConvergentCounter { name: "pn-counter" }),
         ("kafka", None) => Box::new(kafka::Kafka),
+        ("kafka", Some("allow-unseen")) => Box::new(kafka::AllowUnseen),
         ("ledger", None) => Box::new(ledger::Ledger::new()),
         ("long-fork", None) => Box::new(long_fork::LongFork),
         ("monotonic", None) => Box::new(monotonic::Monotonic::new()),

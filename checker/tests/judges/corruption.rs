@@ -344,13 +344,13 @@ fn tokens_grow(workload: Workload, calls: &[Call]) -> bool {
 
 /// Every polled record was sent, and has the offset that its send returned.
 fn offsets_agree(_: Workload, calls: &[Call]) -> bool {
+    let is_unknown = |offset: &Json| offset.is_null() || *offset == -1;
     let is_sent = |record: &Json| {
         let matches = |call: &Call| {
             call.argument == record[1]
-                && call
-                    .result
-                    .as_ref()
-                    .is_some_and(|offset| *offset == record[0] || offset.is_null() || *offset == -1)
+                && call.result.as_ref().is_some_and(|offset| {
+                    *offset == record[0] || is_unknown(offset) || is_unknown(&record[0])
+                })
         };
         calls.iter().any(|call| call.f == "send" && matches(call))
     };
@@ -573,7 +573,9 @@ fn check(model: &str, text: &str) -> Result<(Validity, String), String> {
 
 #[test]
 fn every_model_has_a_reference() {
-    for (model, _) in MODELS {
+    // The references of these are in `convergent_counter`.
+    let is_elsewhere = |model: &str| matches!(model, "g-counter" | "pn-counter");
+    for (model, _) in MODELS.iter().filter(|(model, _)| !is_elsewhere(model)) {
         assert!(
             CASES
                 .iter()
@@ -606,7 +608,6 @@ fn no_corrupted_result_that_the_reference_rejects_is_valid() {
             match check(model, &text) {
                 Ok((Validity::Invalid, _)) => invalid += 1,
                 Ok((Validity::Unknown, _)) => {}
-                Err(_) if workload == Workload::Kafka => {}
                 outcome => {
                     return Some(format!(
                         "{model}, seed {seed}, corrupted: {outcome:?}\n{text}"

@@ -157,7 +157,14 @@ fn a_record_that_nobody_polls_is_lost_only_if_the_polls_went_past_it() {
         &with(&[&poll(1, "[1 8] [4 9]")]),
     );
     expect(Unknown, "never polled", &with(&[assign, some]));
-    expect(Invalid, "found nothing more", &with(&[assign, some, empty]));
+    expect(Unknown, "never polled", &with(&[assign, some, empty]));
+    let rewind = "1 assign [1], :seek-to-beginning? true => ok [1]";
+    expect(Invalid, "found nothing more", &with(&[rewind, some, empty]));
+    for (polls, expected) in [(&**some, Valid), (empty, Unknown)] {
+        let checkers = checkers_for("kafka=allow-unseen").unwrap();
+        let verdict = checkers[1].check(&read(&edn(&with(&[polls]))), Budget::default());
+        assert_eq!(verdict.valid, expected);
+    }
     expect(
         Unknown,
         "never polled",

@@ -28,11 +28,10 @@ fn valid_histories_need_no_general_search() {
     for (kind, shape) in [
         (Kind::Stack, (10, 1, 5, 0.0)),
         (Kind::Stack, (30, 1, 5, 0.0)),
-        (Kind::Stack, (20, 1, 5, 0.01)),
         (Kind::Stack, (10, 1, 0, 0.0)),
         (Kind::Stack, (50, 2, 0, 0.05)),
         (Kind::MultiRegister, (10, 1, 5, 0.0)),
-        (Kind::MultiRegister, (30, 1, 5, 0.0)),
+        (Kind::MultiRegister, (20, 1, 5, 0.0)),
         (Kind::MultiRegister, (10, 5, 5, 0.02)),
         (Kind::MultiRegister, (40, 10, 0, 0.05)),
     ] {

@@ -29,7 +29,8 @@ pub(super) struct Collected<'a> {
 #[derive(Default)]
 struct Consumer<'a> {
     is_subscribed: bool,
-    assigned: FxHashSet<Key>,
+    /// The assigned keys, if the consumer was moved to their beginning.
+    rewound: Vec<Key>,
     positions: FxHashMap<Key, Start>,
     /// The last successful poll under the current assignment, and whether it returned nothing.
     last_poll: Option<(Ref<'a>, bool)>,
@@ -130,9 +131,10 @@ impl<'a> Collected<'a> {
             Request::Assign { keys, rewinds } => {
                 self.end_assignment(consumer);
                 consumer.is_subscribed = false;
-                consumer.assigned = keys.into_iter().collect();
-                let is_kept = |key: &Key| !rewinds && consumer.assigned.contains(key);
+                let assigned: FxHashSet<&Key> = keys.iter().collect();
+                let is_kept = |key: &Key| !rewinds && assigned.contains(key);
                 consumer.positions.retain(|key, _| is_kept(key));
+                consumer.rewound = if rewinds { keys } else { Vec::new() };
             }
             Request::Subscribe { .. } => {
                 self.end_assignment(consumer);
@@ -192,18 +194,18 @@ impl<'a> Collected<'a> {
         }
     }
 
-    /// Tells the consumer's logs of its last poll, which may mark their end.
+    /// Records the last poll in the logs that the consumer read from their beginning: it may mark their end.
     fn end_assignment(&mut self, consumer: &mut Consumer<'a>) {
         let Some((by, is_empty)) = consumer.last_poll.take() else {
             return;
         };
-        for key in &consumer.assigned {
+        for key in &consumer.rewound {
             if let Some(log) = self.logs.get_mut(key)
                 && log
-                    .last_assigned_poll
+                    .last_rewound_poll
                     .is_none_or(|(last, _)| last.invoked_at < by.invoked_at)
             {
-                log.last_assigned_poll = Some((by, is_empty));
+                log.last_rewound_poll = Some((by, is_empty));
             }
         }
     }

@@ -17,8 +17,8 @@ pub(super) struct Log<'a> {
     pub sends: FxHashMap<Value, Send<'a>>,
     /// In the order of their invocations. Includes the polls of failed transactions, which must be correct too.
     pub polls: Vec<Poll<'a>>,
-    /// The last successful poll by a consumer that had this log assigned, and whether it returned nothing.
-    pub last_assigned_poll: Option<(Ref<'a>, bool)>,
+    /// The last successful poll by a consumer that read this log from its beginning, and whether it returned nothing.
+    pub last_rewound_poll: Option<(Ref<'a>, bool)>,
 }
 
 pub(super) struct Send<'a> {
@@ -432,7 +432,7 @@ impl<'l> Analysis<'l, '_> {
         let (key, log) = (self.key, self.log);
         let highest = self.polled_up_to();
         let next = highest.map_or(0, |record| record.offset.saturating_add(1));
-        let end = match log.last_assigned_poll {
+        let end = match log.last_rewound_poll {
             Some((last, true)) if log.is_final(last) => Some(last),
             _ => log
                 .end_by_offset()

@@ -40,7 +40,24 @@ impl Checker for Kafka {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, check)
+        examine(history, budget, |all, meter| check(all, false, meter))
+    }
+}
+
+/// The same as [`Kafka`], but records that the polls never reached do not make the verdict unknown.
+pub(crate) struct AllowUnseen;
+
+impl Checker for AllowUnseen {
+    fn name(&self) -> &'static str {
+        Kafka.name()
+    }
+
+    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        Kafka.looks_at(op, ret)
+    }
+
+    fn check(&self, history: &History, budget: Budget) -> Verdict {
+        examine(history, budget, |all, meter| check(all, true, meter))
     }
 }
 
@@ -51,7 +68,11 @@ pub(crate) fn known_offset(offset: i64) -> Option<i64> {
     (offset != UNKNOWN_OFFSET).then_some(offset)
 }
 
-fn check(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn check(
+    operations: &[Operation<'_>],
+    allows_unseen: bool,
+    meter: &mut Meter,
+) -> Result<Verdict, Exhausted> {
     let mut collected = collect::collect(operations, meter)?;
     if let Some(reason) = collected.repeated_send {
         return Ok(Verdict::unknown(reason));
@@ -85,8 +106,10 @@ fn check(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         (Some(reason), ..) => Verdict::unknown(reason),
         (_, 0, _) => Verdict::unknown("no send was acknowledged"),
         (_, _, 0) => Verdict::valid(),
+        _ if polled == 0 && allows_unseen => Verdict::unknown("no poll returned a record"),
+        _ if allows_unseen => Verdict::valid(),
         _ => Verdict::unknown(format!(
-            "{unseen} acknowledged records were never polled: in the end, poll each log from its beginning until nothing comes"
+            "{unseen} acknowledged records were never polled: in the end, poll each log from its beginning until nothing comes, or accept that with the model kafka=allow-unseen"
         )),
     });
     Ok(verdict
