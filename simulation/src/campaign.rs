@@ -4,7 +4,7 @@ use super::{Coverage, Options, Report, run};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use strata::bugs::{self, Bug};
+use strata::bugs::{self, Bug, PlantedBug};
 
 /// What many seeds came to.
 #[derive(Clone, Debug, Default)]
@@ -71,39 +71,47 @@ pub fn play(
 }
 
 /// How quickly a planted bug was found.
-#[derive(Clone, Debug)]
-pub struct Hunt {
-    pub bug: Bug,
-    /// Of each trial: seeds and seconds until it was found; `None`: not within the limit.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Detection {
+    /// The seeds and seconds that each trial needed, or `None` if it reached the limit.
     pub trials: Vec<Option<(u64, f64)>>,
-    /// What the first trial that found it said, and its seed.
+    /// The seed and the violation of the first trial that found the bug.
     pub said: Option<(u64, String)>,
 }
 
-impl Hunt {
+impl Detection {
+    /// Returns the number of trials that found the bug.
     pub fn found(&self) -> usize {
         self.trials.iter().flatten().count()
     }
 
-    /// Median seeds and seconds of the trials that found it, counted with the others as later than all.
+    /// Returns the median seeds and seconds. A trial that did not find the bug counts as slower than all others.
     pub fn median(&self) -> Option<(u64, f64)> {
-        let mut trials: Vec<_> = self.trials.iter().flatten().copied().collect();
-        trials.sort_by_key(|(seeds, _)| *seeds);
-        trials.get(self.trials.len() / 2).copied()
+        median(&self.trials)
     }
 }
 
-/// Looks for a planted bug, in `trials` rows of at most `limit` seeds that begin at different places. `None`: this build
-/// has no planted bugs.
-pub fn hunt(bug: Bug, trials: u64, limit: u64, interrupted: &AtomicBool) -> Option<Hunt> {
-    if !bugs::plant(Some(bug)) {
-        return None;
-    }
-    let mut hunt = Hunt {
-        bug,
-        trials: Vec::new(),
-        said: None,
-    };
+fn median(trials: &[Option<(u64, f64)>]) -> Option<(u64, f64)> {
+    let mut found: Vec<_> = trials.iter().flatten().copied().collect();
+    found.sort_by_key(|(seeds, _)| *seeds);
+    found.get(trials.len() / 2).copied()
+}
+
+/// Plants a bug and looks for it in `trials` disjoint ranges of at most `limit` seeds. Returns `None` if this build has no
+/// planted bugs.
+pub fn detect(
+    bug: &PlantedBug,
+    trials: u64,
+    limit: u64,
+    interrupted: &AtomicBool,
+) -> Option<Detection> {
+    bug.plant().then(|| run_trials(trials, limit, interrupted))
+}
+
+/// Looks for the bug that is planted, and then removes it.
+fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
+    let mut detection = Detection::default();
     for trial in 0..trials {
         let began = Instant::now();
         let first = trial * 1_000_000;
@@ -114,13 +122,45 @@ pub fn hunt(bug: Bug, trials: u64, limit: u64, interrupted: &AtomicBool) -> Opti
         let found = summary.violations.into_iter().next();
         let found = found.and_then(|report| Some((report.seed - first + 1, report.violation?)));
         if let Some((seeds, violation)) = &found
-            && hunt.said.is_none()
+            && detection.said.is_none()
         {
-            hunt.said = Some((first + seeds - 1, violation.0.clone()));
+            detection.said = Some((first + seeds - 1, violation.0.clone()));
         }
-        hunt.trials
-            .push(found.map(|(seeds, _)| (seeds, began.elapsed().as_secs_f64())));
+        let seconds = began.elapsed().as_secs_f64();
+        detection
+            .trials
+            .push(found.map(|(seeds, _)| (seeds, seconds)));
     }
     bugs::plant(None);
-    Some(hunt)
+    detection
+}
+
+/// A [`Detection`] of a variant of [`Bug`].
+#[derive(Clone, Debug)]
+pub struct Hunt {
+    pub bug: Bug,
+    /// See [`Detection::trials`].
+    pub trials: Vec<Option<(u64, f64)>>,
+    /// See [`Detection::said`].
+    pub said: Option<(u64, String)>,
+}
+
+impl Hunt {
+    /// See [`Detection::found`].
+    pub fn found(&self) -> usize {
+        self.trials.iter().flatten().count()
+    }
+
+    /// See [`Detection::median`].
+    pub fn median(&self) -> Option<(u64, f64)> {
+        median(&self.trials)
+    }
+}
+
+/// Like [`detect`], for a variant of [`Bug`].
+pub fn hunt(bug: Bug, trials: u64, limit: u64, interrupted: &AtomicBool) -> Option<Hunt> {
+    bugs::plant(Some(bug)).then(|| {
+        let Detection { trials, said } = run_trials(trials, limit, interrupted);
+        Hunt { bug, trials, said }
+    })
 }

@@ -32,6 +32,22 @@ pub const PATHS: &[(&str, &str)] = &[
     ("partition", "the servers were cut into two sides"),
     ("lost", "a message was lost"),
     ("doubled", "a message came twice"),
+    (
+        "message-filter",
+        "all messages of one kind were dropped for a while",
+    ),
+    (
+        "snapshot-replayed",
+        "a whole snapshot transfer was delivered again",
+    ),
+    (
+        "leader-deposed",
+        "a leader was isolated while all other servers were reconnected",
+    ),
+    (
+        "idle-recovery",
+        "the faults were healed while no client was active",
+    ),
     ("leader", "a server became leader"),
     ("torn-tail", "a log came back with a torn tail"),
     ("checkpoint-full", "a full checkpoint"),
@@ -100,6 +116,10 @@ pub const PATHS: &[(&str, &str)] = &[
     (
         "crash-while-joint",
         "a leader crashed in the middle of a change of members",
+    ),
+    (
+        "learner-added",
+        "a server was added as a learner, without a promotion",
     ),
     ("member-removed", "a change of members removed a server"),
     ("member-added", "a change of members added a server"),

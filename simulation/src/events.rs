@@ -42,6 +42,10 @@ pub enum Event {
     /// An amount travels from one shard to another.
     Purse,
     Fault,
+    /// The periodic faults of [`super::swarm`].
+    SwarmFault,
+    /// A leader is isolated just after its election.
+    Depose(ServerId),
     Restart(ServerId),
     /// A server finds that the process of another one has ended, or takes it for ended.
     Suspect {
@@ -100,6 +104,8 @@ impl World {
                     self.schedule_within(100, 1_200, Event::Fault);
                 }
             }
+            Event::SwarmFault => self.swarm_fault(),
+            Event::Depose(leader) => self.depose(leader),
             Event::Restart(id) => {
                 if !self.hosts[&id].is_running() {
                     self.perhaps_rot(id);
@@ -142,7 +148,10 @@ impl World {
             Arrival::Message(sender, shard, standing, message) => {
                 // A message dies with the process at either end, as its connection would.
                 let from = sender.id;
-                if sender != self.process(from) || self.network.is_cut(from, to) {
+                if sender != self.process(from)
+                    || self.network.is_cut(from, to)
+                    || self.network.is_filtered(from, to, &message, self.now_ms)
+                {
                     return Ok(());
                 }
                 self.note(&[1, from.0, to.0, message.term().unwrap_or(0)]);

@@ -5,7 +5,7 @@ use super::events::Event;
 use super::host::HostError;
 use super::invariants::Violation;
 use strata::raft::Change;
-use strata::replica::{Admin, Input};
+use strata::replica::{Admin, Input, Ticket};
 use strata::types::{Membership, ServerId, ShardId};
 
 impl World {
@@ -84,8 +84,24 @@ impl World {
         let Some(members) = self.membership().filter(|members| !members.is_joint()) else {
             return Ok(());
         };
-        let spare = self.ids().into_iter().find(|id| !members.contains(*id));
+        // A learner is a spare too: the changes that add a voter promote it.
+        let spares: Vec<_> = self
+            .ids()
+            .into_iter()
+            .filter(|id| !members.is_voter(*id))
+            .collect();
+        let spare = spares
+            .get(self.random(spares.len() as u64) as usize)
+            .copied();
         let change = match (spare, members.voters.contains(&one)) {
+            (Some(spare), _) if members.learners.is_empty() && self.random(4) == 0 => {
+                self.report.coverage.count("learner-added");
+                self.perhaps_wipe(spare)?;
+                Change::AddLearner {
+                    id: spare,
+                    address: None,
+                }
+            }
             (Some(spare), true) if self.random(2) == 0 => {
                 self.report.coverage.count("member-replaced");
                 self.perhaps_wipe(spare)?;
@@ -116,14 +132,12 @@ impl World {
     fn perhaps_wipe(&mut self, id: ServerId) -> Result<(), Violation> {
         let out = self.hosts.values().all(|host| {
             host.replica()
-                .is_none_or(|replica| !replica.raft().members().contains(id))
+                .is_none_or(|replica| !replica.raft().recipients().contains(&id))
         });
         let all_up = self.hosts.values().all(|host| host.is_running());
         if out && all_up && self.random(2) == 0 {
             self.report.coverage.count("member-wiped");
-            self.stop(id, false);
-            self.host(id).wipe();
-            self.start(id)?;
+            self.wipe(id)?;
         }
         Ok(())
     }
@@ -133,13 +147,18 @@ impl World {
         let Some(leader) = self.leader() else {
             return Ok(());
         };
-        self.admin_tickets += 1;
         let input = Input::Admin {
-            ticket: u64::MAX - self.admin_tickets,
+            ticket: self.operator_ticket(),
             request,
             timeout_ms: 5_000,
         };
         self.step(leader, ShardId::default(), input)
+    }
+
+    /// Returns a new ticket for a request whose response nobody waits for.
+    pub(super) fn operator_ticket(&mut self) -> Ticket {
+        self.admin_tickets += 1;
+        u64::MAX - self.admin_tickets
     }
 
     /// The membership as the leader has it.

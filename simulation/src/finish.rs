@@ -5,13 +5,19 @@ use super::load::Load;
 use super::purses::Purses;
 use super::world::World;
 use std::collections::BTreeSet;
+use strata::replica::Input;
 use strata::types::ShardId;
 
 /// Progress that must be made after everything was healed, in acknowledged requests.
 const PROGRESS: u64 = 20;
+/// Long enough for pending writes to commit, or for a checkpoint to be written.
+const IDLE_MS: u64 = 150;
 
 impl World {
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
+        if self.swarm.idle_recovery {
+            self.recover_while_idle()?;
+        }
         self.heal()?;
         let target = self.load.acknowledged() + PROGRESS;
         let went_on = self.settle("no progress after everything was healed", |load| {
@@ -40,6 +46,22 @@ impl World {
         }
         self.check_archived_state()?;
         self.check_end()
+    }
+
+    /// Stops the clients and checkpoints every server before healing. Lagging followers must then catch up although no new
+    /// entry prompts the leader, whose log may be empty.
+    fn recover_while_idle(&mut self) -> Result<(), Violation> {
+        self.report.coverage.count("idle-recovery");
+        self.is_over = true;
+        self.until(self.now_ms + IDLE_MS, |_| false)?;
+        for id in self.ids() {
+            self.tell(0, id, ShardId::default(), Input::Checkpoint);
+        }
+        self.until(self.now_ms + IDLE_MS, |_| false)?;
+        self.heal()?;
+        self.settle("the servers of an idle cluster did not catch up", |_| true)?;
+        self.is_over = false;
+        Ok(())
     }
 
     /// Waits until this holds of the clients, and the servers agree.

@@ -2,9 +2,10 @@
 
 use super::archive;
 use super::coverage::Coverage;
-use super::invariants::Violation;
+use super::invariants::{EntryId, Violation};
 use super::misuse;
 use super::options::Options;
+use super::swarm::Swarm;
 use rand::SeedableRng;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -40,6 +41,10 @@ pub struct Host {
     /// By shard; none while it is off.
     pub replicas: Vec<Replica>,
     log: Option<DeltaLog>,
+    /// The last entry that each shard has written to the log.
+    written: Vec<EntryId>,
+    /// The last entry of each shard when the log was last synced.
+    pub durable: Vec<EntryId>,
     checkpoints: Vec<Checkpoints>,
     /// What the replicas' states still lack.
     rests: Vec<Rest>,
@@ -100,7 +105,13 @@ impl HostError {
 }
 
 impl Host {
-    pub fn new(id: ServerId, members: BTreeSet<ServerId>, seed: u64, options: &Options) -> Self {
+    pub fn new(
+        id: ServerId,
+        members: BTreeSet<ServerId>,
+        seed: u64,
+        options: &Options,
+        swarm: &Swarm,
+    ) -> Self {
         let lease = options.lease;
         let config = Config {
             raft: raft::Config {
@@ -113,14 +124,14 @@ impl Host {
                 patience_ticks: 15,
                 lease_ms: lease.then_some(LEASE_MS),
                 seed,
-                max_append_bytes: 2_048,
+                max_append_bytes: swarm.max_append_bytes,
                 max_inflight_messages: 8,
                 max_inflight_bytes: options.inflight_bytes,
                 transfer: raft::TransferConfig {
                     chunk_bytes: options.chunk_bytes,
                     window_bytes: 4 * options.chunk_bytes,
                     bytes_per_tick: options.transfer_rate,
-                    delta: true,
+                    delta: swarm.delta_snapshots,
                 },
             },
             checkpoint: Trigger {
@@ -153,6 +164,8 @@ impl Host {
             layout: Layout::even(options.shards.into()).expect("a possible number of shards"),
             replicas: Vec::new(),
             log: None,
+            written: Vec::new(),
+            durable: Vec::new(),
             checkpoints: Vec::new(),
             rests: Vec::new(),
             captures: Vec::new(),
@@ -204,6 +217,11 @@ impl Host {
             let removed = checkpoints.remove_unreferenced();
             removed.map_err(StoreError::from)?;
         }
+        let rafts = replicas.iter().map(Replica::raft);
+        self.written = rafts
+            .map(|raft| EntryId::in_log(raft, raft.last_index()))
+            .collect();
+        self.durable.clone_from(&self.written);
         self.replicas = replicas;
         Ok(recovered.torn_bytes)
     }
@@ -285,6 +303,7 @@ impl Host {
         {
             // The sync ends now: a crash before this moment loses what was appended, or a part of it.
             log.sync().map_err(StoreError::from)?;
+            self.durable.clone_from(&self.written);
         }
         // A little of what nobody asked for is loaded with every step.
         self.rests.retain(Rest::load_next);
@@ -337,6 +356,10 @@ impl Host {
             Effect::Archive(order) => outcome.archive.push((shard, *order)),
             Effect::Store(batch) => {
                 log.append_to(shard, batch.mark, &batch.entries, batch.hard_state, 0)?;
+                let last = batch.entries.last().map(|entry| (entry.index, entry.term));
+                if let Some((index, term)) = last.or(batch.mark) {
+                    self.written[shard.place()] = EntryId { term, index };
+                }
                 let sequence = batch.sequence;
                 outcome.later.push((2, shard, Input::Stored { sequence }));
                 if sequence % ASK_EVERY == 0 {

@@ -5,9 +5,9 @@
 //! one direction and for long enough that the log is compacted meanwhile; servers crash, also in the middle of
 //! writing a checkpoint, installing an image or syncing the log, and lose what was not synced; they stand still, their
 //! clocks drift, their disks fail; members are added, removed and replaced. Some clusters have several shards, between
-//! which amounts travel ([`purses`]).
+//! which amounts travel ([`purses`]). Each seed also draws its own subset of the faults in [`swarm`].
 //!
-//! After each event the safety properties of Raft (figure 3) are checked ([`invariants`]); at the end everything is
+//! After each event the safety properties of Raft are checked ([`invariants`]); at the end everything is
 //! healed, and the cluster must make progress, agree, hold every acknowledged append and transfer once and have been
 //! linearizable ([`clients`]). Some clusters are then lost as a whole and restored, more than once ([`losses`]).
 //! [`campaign`] plays many seeds. Whoever has other clients gives them as a [`Load`].
@@ -29,6 +29,7 @@ mod network;
 mod options;
 mod purses;
 mod rot;
+mod swarm;
 mod world;
 
 pub use coverage::{Coverage, PATHS};

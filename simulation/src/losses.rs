@@ -208,7 +208,13 @@ impl World {
         id: ServerId,
         voters: Option<&BTreeSet<ServerId>>,
     ) -> Result<(), Violation> {
-        let mut host = Host::new(id, BTreeSet::new(), self.random(u64::MAX), &self.options);
+        let mut host = Host::new(
+            id,
+            BTreeSet::new(),
+            self.random(u64::MAX),
+            &self.options,
+            &self.swarm,
+        );
         if voters.is_some() {
             host.disk = self.archive.restore(voters.cloned()).map_err(Violation)?.0;
         }

@@ -2,14 +2,44 @@
 
 use rand::Rng;
 use rand_pcg::Pcg64Mcg;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use strata::raft::{AppendResult, Message};
 use strata::types::ServerId;
 
 /// More messages than this in a second of simulated time, between all servers, are a storm.
 pub const STORM: u64 = 20_000;
 
+/// The kinds of messages that a filter can drop.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MessageKind {
+    Append,
+    /// A successful response to an append.
+    Acknowledgement,
+    Heartbeat,
+    Vote,
+    SnapshotReply,
+}
+
+impl MessageKind {
+    fn from_message(message: &Message) -> Option<Self> {
+        Some(match message {
+            Message::Append { .. } => Self::Append,
+            Message::AppendReply {
+                result: AppendResult::Matched { .. },
+                ..
+            } => Self::Acknowledgement,
+            Message::Heartbeat { .. } => Self::Heartbeat,
+            Message::VoteReply { pre: false, .. } => Self::Vote,
+            Message::TransferReply { .. } => Self::SnapshotReply,
+            _ => return None,
+        })
+    }
+}
+
 #[derive(Default)]
 pub struct Network {
+    /// Until when messages of a kind are dropped on their way from and to a server.
+    filters: BTreeMap<(ServerId, MessageKind), u64>,
     cut: BTreeSet<(ServerId, ServerId)>,
     /// Everything works from now on.
     pub healed: bool,
@@ -21,6 +51,28 @@ pub struct Network {
 impl Network {
     pub fn is_cut(&self, from: ServerId, to: ServerId) -> bool {
         self.cut.contains(&(from, to))
+    }
+
+    /// Drops messages of one kind from and to a server until the given time, or until the network is healed.
+    pub fn filter(&mut self, server: ServerId, kind: MessageKind, until_ms: u64) {
+        self.filters.insert((server, kind), until_ms);
+    }
+
+    pub fn is_filtered(
+        &self,
+        from: ServerId,
+        to: ServerId,
+        message: &Message,
+        now_ms: u64,
+    ) -> bool {
+        let drops = |server, kind| {
+            self.filters
+                .get(&(server, kind))
+                .is_some_and(|until_ms| now_ms < *until_ms)
+        };
+        !self.healed
+            && MessageKind::from_message(message)
+                .is_some_and(|kind| drops(from, kind) || drops(to, kind))
     }
 
     pub fn mend(&mut self) {

@@ -4,11 +4,12 @@ use super::Report;
 use super::archive::Archive;
 use super::events::{Arrival, Event};
 use super::host::Host;
-use super::invariants::{Invariants, Violation};
+use super::invariants::{Cuts, Invariants, Violation};
 use super::load::Load;
 use super::network::{Network, STORM};
 use super::options::Options;
 use super::purses::{self, Purses};
+use super::swarm::Swarm;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use strata::types::{ServerId, ShardId};
 
 pub struct World {
     pub options: Options,
+    pub(super) swarm: Swarm,
     pub rng: Pcg64Mcg,
     pub now_ms: u64,
     next: u64,
@@ -32,10 +34,13 @@ pub struct World {
     pub(super) purses: Purses,
     /// By shard.
     invariants: Vec<Invariants>,
+    cuts: Cuts,
     pub report: Report,
     pub admin_tickets: u64,
     /// Who sent the last piece that each server has of a transfer.
     transfers: BTreeMap<ServerId, ServerId>,
+    /// The messages of the current snapshot transfer, by sender, receiver and shard, where transfers are replayed.
+    pub(super) recorded_transfers: BTreeMap<(ServerId, ServerId, ShardId), Vec<Message>>,
     /// The cluster came from the archive.
     pub(super) is_restored: bool,
     /// A server on a folder of another lineage: what holds among the others does not concern it.
@@ -46,15 +51,18 @@ impl World {
     pub fn new(seed: u64, options: Options, load: Box<dyn Load>) -> Self {
         let all = (1..=options.servers + options.spares).map(ServerId);
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
+        let swarm = Swarm::from_seed(seed);
         let hosts = all
             .map(|id| {
                 let members = (1..=options.servers).filter(|_| id.0 <= options.servers);
-                let mut host = Host::new(id, members.map(ServerId).collect(), seed, &options);
+                let mut host =
+                    Host::new(id, members.map(ServerId).collect(), seed, &options, &swarm);
                 host.drift = (rng.next_u64() % 61) as i64 - 30;
                 (id, host)
             })
             .collect();
         Self {
+            swarm,
             rng,
             now_ms: 0,
             next: 0,
@@ -66,12 +74,14 @@ impl World {
             is_over: false,
             purses: Purses::new(options.shards),
             invariants: (0..options.shards).map(|_| Invariants::default()).collect(),
+            cuts: Cuts::default(),
             report: Report {
                 seed,
                 ..Report::default()
             },
             admin_tickets: 0,
             transfers: BTreeMap::new(),
+            recorded_transfers: BTreeMap::new(),
             is_restored: false,
             stranger: None,
             options,
@@ -84,6 +94,7 @@ impl World {
         }
         self.start_all()?;
         self.schedule(500, Event::Fault);
+        self.schedule(700, Event::SwarmFault);
         let faulty_ms = self.options.faulty_ms;
         self.until(faulty_ms, |_| false)?;
         self.finish()
@@ -95,6 +106,7 @@ impl World {
         self.queue.clear();
         self.transfers.clear();
         self.invariants.fill_with(Invariants::default);
+        self.cuts = Cuts::default();
         (self.is_restored, self.is_over) = (true, false);
     }
 
@@ -190,15 +202,32 @@ impl World {
             self.report.coverage.count("torn-tail");
         }
         self.note(&[3, id.0]);
+        for invariants in &mut self.invariants {
+            invariants.started(id);
+        }
         if first_start {
             self.schedule(0, Event::Tick(id));
         }
         self.check(id)
     }
 
+    /// Restarts a server that is no longer a member with an empty disk.
+    pub(super) fn wipe(&mut self, id: ServerId) -> Result<(), Violation> {
+        self.stop(id, false);
+        self.host(id).wipe();
+        for invariants in &mut self.invariants {
+            invariants.wiped(id);
+        }
+        self.start(id)
+    }
+
     /// One step of a replica, its effects, and the invariants after it.
     pub fn step(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
         let archived = matches!(input, Input::Archived(_));
+        let ticked = matches!(input, Input::Tick { .. });
+        if let Input::Request { ticket, request } = &input {
+            self.invariants[shard.place()].requested(*ticket, request);
+        }
         let host = self.hosts.get_mut(&id).expect("a server");
         let outcome = match host.step(shard, input) {
             Ok(outcome) => outcome,
@@ -212,7 +241,7 @@ impl World {
             self.send(id, to, shard, message)?;
         }
         for (delay_ms, shard, input) in outcome.later {
-            let delay = delay_ms + self.random(8);
+            let delay = delay_ms + self.random(8) + self.extra_delay_ms(&input);
             self.tell(delay, id, shard, input);
         }
         if let Some(takes_ms) = outcome.image_work {
@@ -229,10 +258,16 @@ impl World {
         }
         for (ticket, result) in outcome.answers {
             self.note(&[4, ticket, u64::from(result.is_ok())]);
+            let served = result.as_ref().ok().map(|answer| answer.index);
+            self.invariants[shard.place()].check_response(id, ticket, served)?;
             match ticket {
                 purses::TICKETS..purses::OTHERS => self.purses.answered(ticket, &result),
                 _ => self.load.answered(ticket, result, self.now_ms),
             }
+        }
+        if ticked && self.stranger != Some(id) {
+            let raft = self.hosts[&id].replicas[shard.place()].raft();
+            self.invariants[shard.place()].check_lease(raft)?;
         }
         self.check(id)
     }
@@ -242,11 +277,22 @@ impl World {
             return Ok(());
         }
         let host = self.hosts.get_mut(&id).expect("a server");
-        for (replica, invariants) in host.replicas.iter_mut().zip(&mut self.invariants) {
+        let mut elected = 0;
+        let replicas = host.replicas.iter_mut().zip(&host.durable);
+        for ((replica, durable), invariants) in replicas.zip(&mut self.invariants) {
             let led = invariants.leaders();
-            invariants.check(replica)?;
-            let new = invariants.leaders() - led;
-            self.report.coverage.add_to("leader", new);
+            invariants.check(replica, *durable)?;
+            elected += invariants.leaders() - led;
+        }
+        if self.options.shards > 1 {
+            for (shard, replica) in (0..).map(ShardId).zip(&host.replicas) {
+                self.cuts
+                    .check(shard, self.options.shards, replica.machine())?;
+            }
+        }
+        if elected > 0 {
+            self.report.coverage.add_to("leader", elected);
+            self.leader_elected(id);
         }
         Ok(())
     }
@@ -262,6 +308,10 @@ impl World {
             return Ok(());
         }
         let standing = self.hosts[&from].replicas[shard.place()].standing();
+        if self.stranger != Some(from) {
+            self.invariants[shard.place()].sent(from, to, &message);
+        }
+        self.replay_snapshot(from, to, shard, standing, &message);
         let delays = self.network.send(self.now_ms, &mut self.rng);
         if self.network.sent > STORM {
             return Err(Violation(format!(

@@ -1,12 +1,25 @@
-//! Errors planted on purpose, each a pattern that was published for some real system, to show that the simulation
-//! would find it. Only patterns that it does find are listed.
+//! Bugs planted on purpose, each a pattern that was published for some real system, to show that the simulation finds it.
 //!
-//! Compiled in only with the cargo feature `bugs`; one at a time, chosen by name (`shakedown sim --bug NAME`). In the
-//! code a bug is one condition, [`planted`], at the place where the pattern sits.
+//! They are compiled in only in debug builds and with the cargo feature `bugs`. One is active at a time, chosen by name
+//! (`shakedown sim --bug NAME`). [`ALL`] lists them. In the code, a bug is a condition at the place where the pattern sits.
+//!
+//! [`Bug`] is a released exhaustive enum and cannot grow. Add new bugs to the `internal` section of the catalogue.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// What the catalogue says of a bug.
+/// A bug that can be planted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PlantedBug {
+    pub name: &'static str,
+    /// What is wrong.
+    pub what: &'static str,
+    /// Where the pattern was published.
+    pub source: &'static str,
+    number: u8,
+}
+
+/// The description of a variant of [`Bug`].
 pub struct Entry {
     pub bug: Bug,
     pub name: &'static str,
@@ -17,99 +30,143 @@ pub struct Entry {
 }
 
 macro_rules! catalogue {
-    ($($bug:ident $(= $number:literal)?, $name:literal, $what:literal, $source:literal;)*) => {
-        /// A bug of the catalogue.
+    (
+        public { $($bug:ident $(= $number:literal)?, $name:literal, $what:literal, $source:literal;)* }
+        internal { $($i_bug:ident $(= $i_number:literal)?, $i_name:literal, $i_what:literal, $i_source:literal;)* }
+    ) => {
+        /// The bugs that other crates can name in code. [`ALL`] has more.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Bug {
             $(#[doc = $what] $bug $(= $number)?,)*
         }
 
-        /// All of them.
+        /// The bugs that other crates can reach only through [`ALL`].
+        #[derive(Clone, Copy)]
+        #[repr(u8)]
+        pub(crate) enum InternalBug {
+            $($i_bug $(= $i_number)?,)*
+        }
+
+        /// One entry for each variant of [`Bug`].
         pub const CATALOGUE: &[Entry] = &[
             $(Entry { bug: Bug::$bug, name: $name, what: $what, source: $source },)*
+        ];
+
+        /// Every bug that can be planted.
+        pub const ALL: &[PlantedBug] = &[
+            $(PlantedBug { name: $name, what: $what, source: $source, number: Bug::$bug as u8 },)*
+            $(PlantedBug { name: $i_name, what: $i_what, source: $i_source, number: InternalBug::$i_bug as u8 },)*
         ];
     };
 }
 
 catalogue! {
-    TruncateBeforeManifest = 1, "truncate-before-manifest",
-        "the log is cut when a checkpoint begins, not when it is durable", "RedisRaft #43";
-    LogAndCheckpointApart, "log-and-checkpoint-apart",
-        "after a crash between image and log mark, the old log is taken as it is", "TiKV #12618, curvine #1551";
-    OfferNeverRepeated, "offer-never-repeated",
-        "a transfer whose answer was lost is never taken up again", "etcd #10225, TiKV #16435";
-    ImageNewerThanItsIndex, "image-newer-than-its-index",
-        "the image holds more than the index that it names", "convex #276";
-    DedupNotInImage, "dedup-not-in-image",
-        "which commands were applied is not part of the image", "etcd/raft session patterns";
-    MembersNotInImage, "members-not-in-image",
-        "a checkpoint names the first members, not those at its index", "etcd #13741, raft-rs #472";
-    ImageWithoutData, "image-without-data",
-        "an install moves the index on and leaves the state as it was", "nodedb #162";
-    UnknownTermMatches, "unknown-term-matches",
-        "entries are accepted after an index whose term is not known", "d-engine #442";
-    NewPagesMissing, "new-pages-missing",
-        "an increment lacks pages that were split off since its base", "litestream #1323, #1199";
-    ReachableBaseRemoved, "reachable-base-removed",
-        "retention removes files that a kept point is based on", "litestream #771";
-    DeltaMissesFirstIndex, "delta-misses-first-index",
-        "an increment begins one index too late", "off by one at the swap of dirty maps";
-    InputsRemovedBeforeManifest, "inputs-removed-before-manifest",
-        "files of the old chain go before the manifest names the new one", "LSM merge patterns";
-    ManifestNotSynced, "manifest-not-synced",
-        "the manifest is renamed before its content is durable", "the classic rename without fsync";
-    CheckpointNotSynced, "checkpoint-not-synced",
-        "the manifest names a checkpoint that is not durable", "camunda #6894";
-    VoteNotStored, "vote-not-stored",
-        "a vote is given before it is durable", "Raft, figure 2";
-    AckBeforeSync, "ack-before-sync",
-        "entries are acknowledged before they are durable", "etcd, Redis: everysec patterns";
-    ReadWithoutRound, "read-without-round",
-        "a leader answers reads without asking whether it still leads", "etcd before 2.x reads, Consul default";
-    ReadBeforeFirstCommit, "read-before-first-commit",
-        "a new leader answers reads before it knows what is committed", "Raft thesis, 6.4";
-    TruncateWithoutConflict, "truncate-without-conflict",
-        "an append cuts what follows it although nothing contradicts", "Raft, figure 2, AppendEntries 3";
-    RetryAppliedTwice, "retry-applied-twice",
-        "a command that was proposed twice takes effect twice", "RedisRaft #44";
-    VoteForShorterLog, "vote-for-shorter-log",
-        "votes are given to servers whose log is behind", "Raft, 5.4.1";
-    AckBeforeReplication, "ack-before-replication",
-        "a write is acknowledged when the leader has it", "asynchronous replication";
-    TornTailTrusted, "torn-tail-trusted",
-        "a server does not start when its log ends in a torn record", "NuRaft, wal repair patterns";
-    FailedSyncTrusted, "failed-sync-trusted",
-        "after a sync that failed, the next one is believed", "Rebello et al., ATC 2020";
-    SecondVoteInHaste, "second-vote-in-haste",
-        "a server that takes the leader for ended votes for whoever asks", "Raft, figure 2, RequestVote 2";
-    MessageTakenTwice, "message-taken-twice",
-        "a message between shards that is offered again is taken again", "at-least-once delivery without numbers";
-    MessageForgottenEarly, "message-forgotten-early",
-        "a shard forgets a message when it is offered, not when it was taken", "at-most-once delivery";
-    LogGapUnnoticed, "log-gap-unnoticed",
-        "the log goes before it is archived, and the archive goes on behind the gap", "wal-g #121";
-    FullWindowKept, "full-window-kept",
-        "what was sent to a follower that has ended counts against its limit of bytes for good", "strata until 2026-12";
-    SnapshotOvertaken, "snapshot-overtaken",
-        "a message between shards arrives before the global snapshot that its sender had passed", "Chandy and Lamport 1985";
-    ForgottenBeforeSnapshot, "forgotten-before-snapshot",
-        "a snapshot lacks a message that was taken after it, as its sender had forgotten it before", "Lai and Yang 1987";
-    PartWithoutIncrements, "part-without-increments",
-        "what is loaded only when it is wanted lacks what later checkpoints changed", "Graefe, Guy and Sauer 2014";
-    WritesWaitTooLong, "writes-wait-too-long",
-        "after a start, a transaction does not see earlier writes that are still to be made", "parallel redo without order";
-    BrokenPartServed, "broken-part-served",
-        "a part of the state that can't be read is taken for an empty one", "Ganesan et al., FAST 2017";
-    ChangedPageLetGo, "changed-page-let-go",
-        "a page leaves the memory though its last changes are in no checkpoint", "a buffer pool that does not write back";
-    LineageNotTakenOver, "lineage-not-taken-over",
-        "a server that joins a restored cluster keeps the lineage of its empty folder", "strata until 2026-12";
-    EntrySkipped, "entry-skipped",
-        "one server counts some entries as applied and leaves its state as it was", "etcd #13766";
+    public {
+        TruncateBeforeManifest = 1, "truncate-before-manifest",
+            "the log is cut when a checkpoint begins, not when it is durable", "RedisRaft #43";
+        LogAndCheckpointApart, "log-and-checkpoint-apart",
+            "after a crash between image and log mark, the old log is taken as it is", "TiKV #12618, curvine #1551";
+        OfferNeverRepeated, "offer-never-repeated",
+            "a transfer whose answer was lost is never taken up again", "etcd #10225, TiKV #16435";
+        ImageNewerThanItsIndex, "image-newer-than-its-index",
+            "the image holds more than the index that it names", "convex #276";
+        DedupNotInImage, "dedup-not-in-image",
+            "which commands were applied is not part of the image", "etcd/raft session patterns";
+        MembersNotInImage, "members-not-in-image",
+            "a checkpoint names the first members, not those at its index", "etcd #13741, raft-rs #472";
+        ImageWithoutData, "image-without-data",
+            "an install moves the index on and leaves the state as it was", "nodedb #162";
+        UnknownTermMatches, "unknown-term-matches",
+            "entries are accepted after an index whose term is not known", "d-engine #442";
+        NewPagesMissing, "new-pages-missing",
+            "an increment lacks pages that were split off since its base", "litestream #1323, #1199";
+        ReachableBaseRemoved, "reachable-base-removed",
+            "retention removes files that a kept point is based on", "litestream #771";
+        DeltaMissesFirstIndex, "delta-misses-first-index",
+            "an increment begins one index too late", "off by one at the swap of dirty maps";
+        InputsRemovedBeforeManifest, "inputs-removed-before-manifest",
+            "files of the old chain go before the manifest names the new one", "LSM merge patterns";
+        ManifestNotSynced, "manifest-not-synced",
+            "the manifest is renamed before its content is durable", "the classic rename without fsync";
+        CheckpointNotSynced, "checkpoint-not-synced",
+            "the manifest names a checkpoint that is not durable", "camunda #6894";
+        VoteNotStored, "vote-not-stored",
+            "a vote is given before it is durable", "Raft, figure 2";
+        AckBeforeSync, "ack-before-sync",
+            "entries are acknowledged before they are durable", "etcd, Redis: everysec patterns";
+        ReadWithoutRound, "read-without-round",
+            "a leader answers reads without asking whether it still leads", "etcd before 2.x reads, Consul default";
+        ReadBeforeFirstCommit, "read-before-first-commit",
+            "a new leader answers reads before it knows what is committed", "Raft thesis, 6.4";
+        TruncateWithoutConflict, "truncate-without-conflict",
+            "an append cuts what follows it although nothing contradicts", "Raft, figure 2, AppendEntries 3";
+        RetryAppliedTwice, "retry-applied-twice",
+            "a command that was proposed twice takes effect twice", "RedisRaft #44";
+        VoteForShorterLog, "vote-for-shorter-log",
+            "votes are given to servers whose log is behind", "Raft, 5.4.1";
+        AckBeforeReplication, "ack-before-replication",
+            "a write is acknowledged when the leader has it", "asynchronous replication";
+        TornTailTrusted, "torn-tail-trusted",
+            "a server does not start when its log ends in a torn record", "NuRaft, wal repair patterns";
+        FailedSyncTrusted, "failed-sync-trusted",
+            "after a sync that failed, the next one is believed", "Rebello et al., ATC 2020";
+        SecondVoteInHaste, "second-vote-in-haste",
+            "a server that takes the leader for ended votes for whoever asks", "Raft, figure 2, RequestVote 2";
+        MessageTakenTwice, "message-taken-twice",
+            "a message between shards that is offered again is taken again", "at-least-once delivery without numbers";
+        MessageForgottenEarly, "message-forgotten-early",
+            "a shard forgets a message when it is offered, not when it was taken", "at-most-once delivery";
+        LogGapUnnoticed, "log-gap-unnoticed",
+            "the log goes before it is archived, and the archive goes on behind the gap", "wal-g #121";
+        FullWindowKept, "full-window-kept",
+            "what was sent to a follower that has ended counts against its limit of bytes for good", "strata until 2026-12";
+        SnapshotOvertaken, "snapshot-overtaken",
+            "a message between shards arrives before the global snapshot that its sender had passed", "Chandy and Lamport 1985";
+        ForgottenBeforeSnapshot, "forgotten-before-snapshot",
+            "a snapshot lacks a message that was taken after it, as its sender had forgotten it before", "Lai and Yang 1987";
+        PartWithoutIncrements, "part-without-increments",
+            "what is loaded only when it is wanted lacks what later checkpoints changed", "Graefe, Guy and Sauer 2014";
+        WritesWaitTooLong, "writes-wait-too-long",
+            "after a start, a transaction does not see earlier writes that are still to be made", "parallel redo without order";
+        BrokenPartServed, "broken-part-served",
+            "a part of the state that can't be read is taken for an empty one", "Ganesan et al., FAST 2017";
+        ChangedPageLetGo, "changed-page-let-go",
+            "a page leaves the memory though its last changes are in no checkpoint", "a buffer pool that does not write back";
+        LineageNotTakenOver, "lineage-not-taken-over",
+            "a server that joins a restored cluster keeps the lineage of its empty folder", "strata until 2026-12";
+        EntrySkipped, "entry-skipped",
+            "one server counts some entries as applied and leaves its state as it was", "etcd #13766";
+    }
+    internal {
+        StaleSnapshotInstalled = 128, "stale-snapshot-installed",
+            "a follower installs a snapshot that is older than its commit index", "hashicorp/raft installSnapshot";
+        PurgedLeaderSendsNoSnapshot, "purged-leader-sends-no-snapshot",
+            "a leader whose whole log is compacted sends no snapshot to a lagging follower", "openraft #1828";
+        ConflictingSuffixKept, "conflicting-suffix-kept",
+            "entries after an installed snapshot are kept although the log conflicts with it", "openraft #561, camunda #10202";
+        MatchingSuffixDropped, "matching-suffix-dropped",
+            "entries after an installed snapshot are dropped although the log matches it", "Raft, figure 13, step 6";
+        LeaseNeverExpires, "lease-never-expires",
+            "a leader that has committed an entry in its term serves lease reads until it steps down", "Raft thesis, 6.4.1";
+        LearnerCountsAsVoter, "learner-counts-as-voter",
+            "a leader counts learners as voters when it advances the commit index", "Raft thesis, 4.2.1";
+        JointQuorumIgnoresOldVoters, "joint-quorum-ignores-old-voters",
+            "a joint configuration decides by a majority of the new voters alone", "Raft thesis, 4.3";
+        EarlierTermCommitted, "earlier-term-committed",
+            "a leader commits an entry of an earlier term by counting replicas", "Raft, figure 8";
+        CommitBeyondMatchIndex, "commit-beyond-match-index",
+            "a follower adopts the leader's commit index beyond the point where their logs are known to match",
+            "Raft, figure 2, AppendEntries 5";
+    }
 }
 
-/// The bug of this name.
+/// Returns the bug with this name.
+pub fn find(name: &str) -> Option<&'static PlantedBug> {
+    ALL.iter().find(|bug| bug.name == name)
+}
+
+/// Returns the entry of [`CATALOGUE`] with this name. [`find`] knows every bug.
 pub fn by_name(name: &str) -> Option<&'static Entry> {
     CATALOGUE.iter().find(|entry| entry.name == name)
 }
@@ -129,4 +186,21 @@ pub fn planted(bug: Bug) -> bool {
 pub fn plant(bug: Option<Bug>) -> bool {
     CHOSEN.store(bug.map_or(0, |bug| bug as u8), Ordering::Relaxed);
     ARE_BUILT || bug.is_none()
+}
+
+impl PlantedBug {
+    /// Chooses this bug for the whole process, until [`plant`] is called with `None`. Returns false if this build has no
+    /// planted bugs.
+    pub fn plant(&self) -> bool {
+        CHOSEN.store(self.number, Ordering::Relaxed);
+        ARE_BUILT
+    }
+}
+
+impl InternalBug {
+    /// Returns whether this bug is the chosen one.
+    #[inline(always)]
+    pub(crate) fn is_planted(self) -> bool {
+        ARE_BUILT && CHOSEN.load(Ordering::Relaxed) == self as u8
+    }
 }

@@ -5,8 +5,8 @@ use crate::flags::Output;
 use crate::simulated::Simulated;
 use crate::spec::Span;
 use clap::Args;
-use cluster::bugs::{self, CATALOGUE};
-use cluster::sim::campaign::{self, Hunt, Summary};
+use cluster::bugs::{self, PlantedBug};
+use cluster::sim::campaign::{self, Detection, Summary};
 use cluster::sim::{self, Options, Report};
 use serde_json::{Map, Value, json};
 use std::io::IsTerminal;
@@ -251,10 +251,10 @@ fn tell(args: &Sim, summary: &Summary) {
 }
 
 fn list(args: &Sim) -> Result<u8> {
-    let bugs = CATALOGUE.iter();
+    let bugs = bugs::ALL.iter();
     let bugs = bugs.map(|bug| json!({"name": bug.name, "what": bug.what, "source": bug.source}));
     args.output.print_line(&Vec::from_iter(bugs), || {
-        for entry in CATALOGUE {
+        for entry in bugs::ALL {
             println!("{:<32} {} ({})", entry.name, entry.what, entry.source);
         }
     })?;
@@ -262,10 +262,10 @@ fn list(args: &Sim) -> Result<u8> {
 }
 
 fn hunt(args: &Sim) -> Result<u8> {
-    let wanted: Vec<&bugs::Entry> = match &args.bug {
-        None => CATALOGUE.iter().collect(),
+    let wanted: Vec<&PlantedBug> = match &args.bug {
+        None => bugs::ALL.iter().collect(),
         Some(name) => {
-            let entry = bugs::by_name(name).ok_or_else(|| {
+            let entry = bugs::find(name).ok_or_else(|| {
                 Failure::usage(format!(
                     "no planted bug is named {name:?}; `shakedown sim --list-bugs` shows all"
                 ))
@@ -274,9 +274,9 @@ fn hunt(args: &Sim) -> Result<u8> {
         }
     };
     let never = AtomicBool::new(false);
-    let mut hunts: Vec<(&bugs::Entry, Hunt)> = Vec::new();
+    let mut hunts: Vec<(&PlantedBug, Detection)> = Vec::new();
     for entry in wanted {
-        let hunt = campaign::hunt(entry.bug, args.trials.max(1), args.limit, &never).ok_or_else(|| {
+        let hunt = campaign::detect(entry, args.trials.max(1), args.limit, &never).ok_or_else(|| {
             Failure::usage(
                 "this build has no planted bugs; `cargo run --release -p harness --features bugs -- sim --bugs` has",
             )

@@ -4,7 +4,7 @@ mod archive;
 mod offline;
 mod serve;
 
-use crate::{bugs, server};
+use crate::server;
 use clap::Subcommand;
 
 /// Bad usage, as in `shakedown`.
@@ -60,8 +60,8 @@ impl Command {
             Command::Serve(serve) => {
                 if let Some(bug) = serve.bug {
                     // The flag is refused where this could fail.
-                    bugs::plant(Some(bug));
-                    tracing::warn!("this server carries a planted bug: {bug:?}");
+                    bug.plant();
+                    tracing::warn!("this server carries a planted bug: {}", bug.name);
                 }
                 let config = serve
                     .config()

@@ -2,7 +2,7 @@
 
 use super::threads;
 use crate::archive;
-use crate::bugs::{self, Bug};
+use crate::bugs::{self, PlantedBug};
 use crate::checkpoint::Keep;
 use crate::checkpoint::chain::Mode;
 use crate::replica::{Ack, CaptureBy, Reads, Retention, Trigger};
@@ -164,18 +164,18 @@ pub struct Serve {
     threads: usize,
     /// Carry this bug of the catalogue: for proving that tests find it, in debug builds and those with the feature `bugs`
     #[arg(long, value_name = "NAME", value_parser = bug, hide = true)]
-    pub(super) bug: Option<Bug>,
+    pub(super) bug: Option<PlantedBug>,
     /// Stop when standard input ends: a server that must not outlive its parent
     #[arg(long)]
     exit_with_stdin: bool,
 }
 
-fn bug(name: &str) -> Result<Bug, String> {
+fn bug(name: &str) -> Result<PlantedBug, String> {
     if !bugs::ARE_BUILT {
         return Err("this build has no planted bugs; build it with --features bugs".into());
     }
-    bugs::by_name(name)
-        .map(|entry| entry.bug)
+    bugs::find(name)
+        .copied()
         .ok_or_else(|| format!("{name}: no such bug; `shakedown sim --list-bugs` names them"))
 }
 

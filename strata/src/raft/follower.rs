@@ -1,8 +1,17 @@
 //! Accepting a leader's entries (Raft, section 5.3).
 
 use super::{AppendResult, Impossible, Message, Raft};
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, InternalBug, planted};
 use crate::types::{Entry, Index, ServerId, Term};
+
+/// Limits the leader's commit index to the part of a follower's log that is known to match the leader's. What follows may be
+/// left over from an earlier leader.
+pub(super) fn commit_within(commit: Index, matched: Index) -> Index {
+    if InternalBug::CommitBeyondMatchIndex.is_planted() {
+        return commit;
+    }
+    commit.min(matched)
+}
 
 impl Raft {
     pub(super) fn receive_append(
@@ -91,7 +100,7 @@ impl Raft {
     fn acknowledge(&mut self, from: ServerId, matched: Index, commit: Index) {
         self.stop_receiving();
         self.reply_append(from, AppendResult::Matched { index: matched });
-        self.commit_to(commit.min(matched));
+        self.commit_to(commit_within(commit, matched));
     }
 
     fn reply_append(&mut self, to: ServerId, result: AppendResult) {

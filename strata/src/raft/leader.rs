@@ -1,6 +1,8 @@
 //! Replication and commit (Raft, sections 5.3 and 5.4.2), batched and pipelined.
 
+use super::follower::commit_within;
 use super::{AppendResult, Flow, Impossible, Message, Raft, Role};
+use crate::bugs::InternalBug;
 use crate::types::{Entry, EntryKind, Index, ServerId};
 use std::sync::Arc;
 
@@ -33,8 +35,7 @@ impl Raft {
         self.note_round();
         let round = self.reads.round();
         for (&peer, follower) in &self.progress {
-            // A follower must not commit what it may not have.
-            let commit = self.log.commit.min(follower.matched);
+            let commit = commit_within(self.log.commit, follower.matched);
             self.ready.send.push((
                 peer,
                 Message::Heartbeat {
@@ -225,11 +226,19 @@ impl Raft {
 
     /// Commits what a majority has, if it is of this term (Raft, figure 8).
     pub(super) fn advance_commit(&mut self) -> Result<(), Impossible> {
-        let index = self.members().agreed(|id| match id == self.config.id {
+        let stored = |id| match id == self.config.id {
             true => self.log.stable,
             false => self.matched(id),
-        });
-        if index > self.log.commit && self.log.term(index) == Some(self.term) {
+        };
+        let mut index = self.members().agreed(stored);
+        if InternalBug::LearnerCountsAsVoter.is_planted() {
+            let mut members = self.members().clone();
+            members.voters.append(&mut members.learners);
+            index = index.max(members.agreed(stored));
+        }
+        let of_this_term = self.log.term(index) == Some(self.term)
+            || InternalBug::EarlierTermCommitted.is_planted();
+        if index > self.log.commit && of_this_term {
             self.commit_to(index);
             self.admit_waiting_reads();
             // Those who were removed, too: so they learn of it.

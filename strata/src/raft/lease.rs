@@ -11,6 +11,7 @@
 //! leader's consent; such a leader has no lease for the rest of its term.
 
 use super::{Raft, Role};
+use crate::bugs::InternalBug;
 use std::collections::VecDeque;
 
 /// When each round of heartbeats left.
@@ -53,6 +54,11 @@ impl Raft {
         };
         if self.role != Role::Leader || self.lease.given_up {
             return false;
+        }
+        if InternalBug::LeaseNeverExpires.is_planted()
+            && self.log.term(self.log.commit) == Some(self.term)
+        {
+            return true;
         }
         self.has_quorum_with(|follower| {
             let sent_ms = self.lease.sent_ms(follower.round);

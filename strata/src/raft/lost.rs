@@ -7,6 +7,7 @@
 
 use super::snapshot::Receiving;
 use super::{Impossible, Raft, TransferResult};
+use crate::bugs::InternalBug;
 use crate::pages::Key;
 use crate::types::{EntryKind, Index, ServerId};
 use std::sync::Arc;
@@ -58,7 +59,7 @@ impl Raft {
     pub(super) fn needs_image(&self, index: Index) -> bool {
         match &self.lost {
             Some(lost) => index > lost.reached,
-            None => index > self.log.commit,
+            None => index > self.log.commit || InternalBug::StaleSnapshotInstalled.is_planted(),
         }
     }
 

@@ -11,7 +11,7 @@
 
 use super::lost::NOT_OFFERED;
 use super::{Flow, Impossible, Message, Progress, Raft, Role, TransferResult};
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, InternalBug, planted};
 use crate::types::{Index, Lineage, Root, ServerId, SnapshotMeta};
 use std::collections::VecDeque;
 
@@ -170,7 +170,9 @@ impl Raft {
         let Some(follower) = self.progress.get_mut(&to) else {
             return;
         };
-        if self.log.applied == 0 || !follower.active || self.lost.is_some() {
+        let purged = InternalBug::PurgedLeaderSendsNoSnapshot.is_planted()
+            && self.log.first() > self.log.last();
+        if self.log.applied == 0 || !follower.active || self.lost.is_some() || purged {
             // Nothing to send, or nobody there: the next answer from it tries again.
             follower.flow = Flow::Probe { waiting: true };
             return;
@@ -584,7 +586,8 @@ impl Raft {
         self.lineage = self.lineage_of_image();
         let received = std::mem::take(&mut self.receiving);
         let transfer = received.current.map_or(0, |(_, number, _)| number);
-        if meta.index > self.log.commit {
+        let stale = InternalBug::StaleSnapshotInstalled.is_planted() && self.lost.is_none();
+        if meta.index > self.log.commit || stale {
             self.unsaved.retain(|entry| entry.index > meta.index);
             let keeps = self.log.term(meta.index) == Some(meta.term);
             self.log.restore(meta.index, meta.term);

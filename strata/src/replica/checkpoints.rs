@@ -2,7 +2,7 @@
 
 use super::{CaptureBy, Effect, Replica, Retention};
 use crate::api::{CheckpointStatus, InstallStatus};
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, InternalBug, planted};
 use crate::checkpoint::chain::{self, Mode, Plan};
 use crate::checkpoint::{Captured, FileRef, Source};
 use crate::log;
@@ -351,7 +351,7 @@ impl Replica {
                 machine.applied()
             )));
         }
-        if meta.index > self.machine.applied() {
+        if meta.index > self.machine.applied() || InternalBug::StaleSnapshotInstalled.is_planted() {
             if planted(Bug::ImageWithoutData) {
                 self.machine.skip(meta.index);
             } else {

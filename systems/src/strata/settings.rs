@@ -445,7 +445,7 @@ impl Form {
                 Some(_) => false,
             },
             Form::Archive => value == OWN_ARCHIVE || value.contains("://"),
-            Form::Bug => strata::bugs::by_name(value).is_some(),
+            Form::Bug => strata::bugs::find(value).is_some(),
         }
     }
 }

@@ -1,9 +1,30 @@
-//! What must hold at every step (Raft, figure 3).
+//! The safety properties that are checked after every step of a server.
+//!
+//! This file has election safety, leader completeness and state machine safety (Raft, figure 3), and the exclusiveness of
+//! leases. A bug often violates those only after several further faults, so the modules check the properties that they rest
+//! on: [`log_matching`], [`commitment`], [`promises`], [`monotonicity`] and [`reads`]. [`cuts`] concerns all shards
+//! together.
 
+mod commitment;
+mod cuts;
+mod log_matching;
+mod monotonicity;
+mod promises;
+mod reads;
+
+pub use cuts::Cuts;
+pub use log_matching::EntryId;
+
+use commitment::Commitment;
+use log_matching::LogMatching;
+use monotonicity::Monotonicity;
+use promises::Promises;
+use reads::Reads;
 use std::collections::BTreeMap;
+use strata::api::Request;
 use strata::machine::Command;
-use strata::raft::Role;
-use strata::replica::Replica;
+use strata::raft::{Message, Raft, Role};
+use strata::replica::{Replica, Ticket};
 use strata::types::{ClusterId, Index, ServerId, Term};
 
 /// A property that did not hold.
@@ -22,6 +43,11 @@ pub struct Invariants {
     /// The highest index that each server has committed, in this life.
     seen: BTreeMap<ServerId, Index>,
     cluster: Option<ClusterId>,
+    logs: LogMatching,
+    commitment: Commitment,
+    promises: Promises,
+    monotonicity: Monotonicity,
+    reads: Reads,
 }
 
 impl Invariants {
@@ -29,10 +55,62 @@ impl Invariants {
         self.leaders.len() as u64
     }
 
-    /// After a step of this server.
-    pub fn check(&mut self, replica: &mut Replica) -> Result<(), Violation> {
+    /// Notes that a server has started: its volatile state begins anew.
+    pub fn started(&mut self, id: ServerId) {
+        self.commitment.started(id);
+        self.monotonicity.started(id);
+    }
+
+    /// Notes that a server has lost its disk after it was removed from the cluster.
+    pub fn wiped(&mut self, id: ServerId) {
+        self.promises.release(id);
+    }
+
+    /// Notes a message that a server has sent, whether or not it arrives.
+    pub fn sent(&mut self, from: ServerId, to: ServerId, message: &Message) {
+        self.promises.record(from, to, message);
+    }
+
+    /// Notes a client's request at its arrival.
+    pub fn requested(&mut self, ticket: Ticket, request: &Request) {
+        self.reads.record(ticket, request, self.commitment.commit());
+    }
+
+    /// Checks the response to a request. `served` is its index, unless it is an error.
+    pub fn check_response(
+        &mut self,
+        id: ServerId,
+        ticket: Ticket,
+        served: Option<Index>,
+    ) -> Result<(), Violation> {
+        self.reads.check(id, ticket, served)
+    }
+
+    /// Checks that no leader is elected while an earlier one holds a lease (Raft thesis, 6.4.1). The server must just have
+    /// read its clock.
+    pub fn check_lease(&self, raft: &Raft) -> Result<(), Violation> {
+        match self.leaders.last_key_value() {
+            Some((&term, leader)) if term > raft.term() && raft.holds_lease() => {
+                Err(Violation(format!(
+                    "{} holds a lease in term {}, although {leader} was elected in term {term}",
+                    raft.id(),
+                    raft.term()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks a server after a step. `durable` is the last entry that it has synced.
+    pub fn check(&mut self, replica: &mut Replica, durable: EntryId) -> Result<(), Violation> {
         let raft = replica.raft();
         let (id, term, commit) = (raft.id(), raft.term(), raft.commit());
+        self.monotonicity
+            .check(id, monotonicity::Indexes::from_replica(replica))?;
+        self.logs.check(raft)?;
+        self.promises
+            .check(id, term, raft.vote(), raft.last_index())?;
+        self.commitment.check(raft, durable, &self.logs)?;
         if raft.role() == Role::Leader {
             // Election safety: at most one leader in a term.
             let leader = *self.leaders.entry(term).or_insert(id);
