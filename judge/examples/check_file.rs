@@ -4,9 +4,11 @@
 //! cargo run --release -p shakedown-judge --features formats --example check_file -- FILE MODEL
 //! ```
 
-use shakedown_judge::formats::{Options, check_sessions, read_path};
+use shakedown_judge::formats::{Options, check_sessions, read_for_model};
 use shakedown_judge::{Budget, Validity, check_all, checkers_for};
 use std::error::Error;
+use std::fs::File;
+use std::io::BufReader;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let [_, file, model] = &Vec::from_iter(std::env::args())[..] else {
@@ -16,7 +18,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (verdicts, truncated) = match check_sessions(file.as_ref(), options, model, budget) {
         Some(judged) => (judged.verdicts, judged.truncated),
         None => {
-            let history = read_path(file, options)?.history;
+            let input = BufReader::with_capacity(64 << 10, File::open(file)?);
+            let history = read_for_model(input, file, options, Some(model))?.history;
             (
                 check_all(&history, &checkers_for(model)?, budget),
                 history.truncated,

@@ -41,16 +41,23 @@ pub struct Stats;
 
 /// Counts by kind of operation.
 pub fn counts<'a>(operations: &[Operation<'a>]) -> BTreeMap<&'static str, Counts> {
-    let mut counts: BTreeMap<&'static str, Counts> = BTreeMap::new();
+    // There are few kinds, so a linear search is faster than a map.
+    let mut kinds: Vec<(&'static str, Counts)> = Vec::new();
     for operation in operations {
-        let counts = counts.entry(operation.op().name()).or_default();
+        let name = operation.op().name();
+        let at = kinds.iter().position(|(kind, _)| *kind == name);
+        let at = at.unwrap_or_else(|| {
+            kinds.push((name, Counts::default()));
+            kinds.len() - 1
+        });
+        let counts = &mut kinds[at].1;
         match operation.completion.map(|event| &event.phase) {
             Some(Phase::Ok(_)) => counts.ok += 1,
             Some(Phase::Fail(_)) => counts.fail += 1,
             _ => counts.info += 1,
         }
     }
-    counts
+    kinds.into_iter().collect()
 }
 
 /// Why operations did not end well, in their clients' words: the most frequent reasons, and all others together.

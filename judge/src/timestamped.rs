@@ -64,6 +64,8 @@ struct Replay {
     unknown: FxHashSet<(Key, Value)>,
     committed: u64,
     doubt: Option<String>,
+    /// The read that ended the replay, if no write so far explains it.
+    unexplained: Option<Read>,
     end: Option<Verdict>,
 }
 
@@ -83,7 +85,16 @@ impl Checker for Timestamped {
             .events
             .iter()
             .for_each(|event| replay.observe(event));
-        replay.finish()
+        let later = replay
+            .unexplained
+            .take()
+            .and_then(|read| later_writer(history, &read));
+        let mut verdict = replay.finish();
+        if let Some(writer) = later {
+            verdict.reason +=
+                &format!("; T{writer} wrote that value, but began after the reader had ended");
+        }
+        verdict
     }
 
     fn watch(&self, budget: Budget) -> Option<Box<dyn Watch>> {
@@ -128,6 +139,20 @@ fn writes(op: &Op) -> impl Iterator<Item = (Key, Value)> {
     written.map(|(key, value)| (key.clone(), value.clone()))
 }
 
+/// Returns the first transaction that began after a read had ended and wrote what it read.
+fn later_writer(history: &History, read: &Read) -> Option<u64> {
+    let is_writer = |event: &&Event| {
+        event.phase == Phase::Invoke
+            && event.index > read.completed
+            && writes(&event.op).any(|(key, value)| key == read.key && value == read.value)
+    };
+    history
+        .events
+        .iter()
+        .find(is_writer)
+        .map(|event| event.index)
+}
+
 fn violation(why: String, named: impl IntoIterator<Item = u64>) -> Verdict {
     Verdict::invalid(why).with("operations", Vec::from_iter(named))
 }
@@ -149,6 +174,7 @@ impl Replay {
             unknown: FxHashSet::default(),
             committed: 0,
             doubt: None,
+            unexplained: None,
             end: late.map(|late| Verdict::unknown(late.to_string())),
         })
     }
@@ -337,13 +363,9 @@ impl Replay {
                     "no transaction that began before its end had written there by then".to_owned()
                 }
             };
-            self.misread(
-                read.invoked,
-                (read.key, read.value),
-                read.snapshot,
-                &but,
-                writer,
-            )?;
+            let seen = (read.key.clone(), read.value.clone());
+            self.misread(read.invoked, seen, read.snapshot, &but, writer)
+                .inspect_err(|_| self.unexplained = Some(read))?;
         }
         Ok(())
     }

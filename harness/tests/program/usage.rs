@@ -62,6 +62,21 @@ fn a_reader_that_has_enough_is_no_defect() {
 }
 
 #[test]
+fn output_that_cannot_be_written_does_not_cause_a_panic() {
+    let place = Workplace::new();
+    let (reader, closed) = std::io::pipe().unwrap();
+    drop(reader);
+    let refused = place
+        .command(&["check", "missing.jsonl"])
+        .stderr(closed)
+        .status();
+    assert_eq!(refused.unwrap().code(), Some(254));
+    let full = std::fs::OpenOptions::new().write(true).open("/dev/full");
+    let listed = place.command(&["list"]).stdout(full.unwrap()).output();
+    assert_eq!(listed.unwrap().status.code(), Some(255));
+}
+
+#[test]
 fn a_history_is_judged_whoever_wrote_it() {
     let place = Workplace::new();
     let read = |value: &str| {

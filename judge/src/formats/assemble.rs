@@ -326,7 +326,8 @@ impl Assembler {
             self.invocation(f, line.key, value)?
         };
         self.shapes.invoked(&op);
-        self.shapes.has_broadcasts |= f == "add" && line.f.word() == Some("broadcast");
+        self.shapes.has_broadcasts |=
+            matches!(op, Op::Add { .. }) && line.f.word() == Some("broadcast");
         let is_lock = matches!(op, Op::Acquire { .. }) && !self.exact;
         let lock_argument =
             (is_lock && !matches!(value, Datum::Int(_) | Datum::Map(_))).then(|| value.to_value());
@@ -366,7 +367,7 @@ impl Assembler {
         value: Datum<'_>,
     ) -> Result<(Op, Option<Key>), Misfit> {
         let pair = match key {
-            None if !is_steps(value) => keyed(f, value),
+            None => keyed(f, value).filter(|_| !is_steps(value)),
             _ => None,
         };
         let Some([key, argument]) = pair else {

@@ -105,8 +105,10 @@ pub fn needs_value(kind: &str, f: &str) -> bool {
 pub fn keyed<'t>(f: &str, value: Datum<'t>) -> Option<[Datum<'t>; 2]> {
     let pair = value.exactly()?;
     let is_keyed = match f {
-        "txn" => !matches!(pair[0], Datum::List(_)) && matches!(pair[1], Datum::List(_)),
-        "read-all" => false,
+        "txn" if is_steps(pair[1]) => true,
+        "txn" | "read-all" => {
+            !matches!(pair[0], Datum::List(_)) && matches!(pair[1], Datum::List(_))
+        }
         "cas" => matches!(pair[1], Datum::List(_)),
         _ => true,
     };
@@ -114,10 +116,12 @@ pub fn keyed<'t>(f: &str, value: Datum<'t>) -> Option<[Datum<'t>; 2]> {
 }
 
 /// Whether a value holds the steps of a transaction, and nothing else: some workloads call theirs `read` and `write`.
+#[inline]
 pub fn is_steps(value: Datum<'_>) -> bool {
-    let Datum::List(mut steps) = value else {
-        return false;
-    };
+    matches!(value, Datum::List(items) if are_steps(items))
+}
+
+fn are_steps(mut steps: Items<'_>) -> bool {
     let is_step = |step: Datum<'_>| {
         step.exactly().is_some_and(|[f, _, _]| {
             matches!(f.word(), Some("r" | "read" | "w" | "write" | "append"))
@@ -240,7 +244,7 @@ impl Context<'_> {
                 }
             }
             "read-all" => Op::ReadAll {
-                keys: list(datum, "a list of keys", self::key)?.into(),
+                keys: list(datum, "a list of keys", |key| self.key(key))?.into(),
             },
             _ => Op::Txn {
                 ops: list(datum, STEPS, |step| Ok(self.step(step)?.0))?.into(),
