@@ -18,6 +18,7 @@ use crate::meter::{Exhausted, Meter};
 use crate::model::{Model, MultiRegister};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
+use rustc_hash::FxHashSet;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,7 +119,7 @@ impl Bank {
     fn judge(self, operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
         let snapshots = snapshots(operations);
         let accounts = accounts(&snapshots);
-        let parties: BTreeSet<&Key> = operations
+        let parties: FxHashSet<&Key> = operations
             .iter()
             .flat_map(|operation| match operation.op() {
                 Op::Transfer { from, to, .. } => [Some(from), Some(to)],

@@ -651,6 +651,7 @@ impl Assembler {
         self.sent + self.history.events.len()
     }
 
+    #[inline(always)]
     fn push(&mut self, process: ProcessId, phase: Phase, op: Op) -> usize {
         self.history.events.push(Event {
             index: self.next_index,

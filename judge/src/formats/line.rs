@@ -187,15 +187,6 @@ impl<'t> Line<'t> {
                 return Err(missing("f"));
             }
         }
-        let number = |field, value| match value {
-            None => Ok(None),
-            // A time before the run's start, and the index of an event that has none.
-            Some(Datum::Int(..0)) => Ok((field == "time").then_some(0)),
-            Some(value) => match count(value) {
-                None => Err(Misfit::expected(field, "a whole number from 0", value)),
-                number => Ok(number),
-            },
-        };
         Ok(Self {
             index: number("index", given(index))?,
             time: number("time", given(time))?,
@@ -211,11 +202,26 @@ impl<'t> Line<'t> {
     }
 }
 
+/// Returns the value of `index` or `time`.
+#[inline(always)]
+fn number(field: &'static str, value: Option<Datum<'_>>) -> Result<Option<u64>, Misfit> {
+    match value {
+        None => Ok(None),
+        // A time before the run's start, and the index of an event that has none.
+        Some(Datum::Int(..0)) => Ok((field == "time").then_some(0)),
+        Some(value) => match count(value) {
+            None => Err(Misfit::expected(field, "a whole number from 0", value)),
+            number => Ok(number),
+        },
+    }
+}
+
 pub fn unknown_kind(kind: &str) -> Misfit {
     let problem = format!("unknown type {kind:?}; expected invoke, ok, fail or info");
     Misfit::new("type", problem)
 }
 
+#[inline]
 fn count(datum: Datum<'_>) -> Option<u64> {
     match datum {
         Datum::Int(number) => u64::try_from(number).ok(),

@@ -48,7 +48,27 @@ const NAMES: [(&str, &[&str]); 27] = [
 ];
 
 /// What an operation is called here.
+#[inline]
 pub fn name(f: Datum<'_>) -> Result<&'static str, Misfit> {
+    // Comparing with a literal is much faster than searching the table.
+    Ok(match f.word() {
+        Some("read") => "read",
+        Some("write") => "write",
+        Some("cas") => "cas",
+        Some("txn") => "txn",
+        Some("add") => "add",
+        Some("append") => "append",
+        Some("list") => "list",
+        Some("enqueue") => "enqueue",
+        Some("dequeue") => "dequeue",
+        Some("generate") => "generate",
+        Some("transfer") => "transfer",
+        Some("read-all") => "read-all",
+        _ => return look_up_name(f),
+    })
+}
+
+fn look_up_name(f: Datum<'_>) -> Result<&'static str, Misfit> {
     let word = match f {
         Datum::Nil => Some("txn"),
         f => f.word(),

@@ -34,6 +34,7 @@ impl Family {
         }
     }
 
+    #[inline]
     pub fn of_observer(f: &str) -> Option<Self> {
         match f {
             "dequeue" | "drain" | "pop" => Some(Family::Queues),

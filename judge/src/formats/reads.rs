@@ -196,7 +196,7 @@ impl Shapes {
         } else if !overall.is_foreign {
             is_list && !usage.has_scalars() && (is_misread || usage.concatenated)
         } else if usage.has_scalars() {
-            usage.appended || (usage.added && self.has_broadcasts)
+            (usage.appended && usage.listed) || (usage.added && self.has_broadcasts)
         } else {
             // Where nothing but lists was ever read, an object without any result is like the others.
             let only_lists = (!self.reads.is_empty() || overall.usage.appended)

@@ -96,6 +96,7 @@ impl<'r> Source<'r> {
     }
 
     /// What was found last. `None`: the text ends in the middle of a letter.
+    #[inline]
     pub fn text(&self) -> Result<Option<&str>, ReadError> {
         match str::from_utf8(&self.text) {
             Ok(text) => Ok(Some(text)),
