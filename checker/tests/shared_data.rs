@@ -201,11 +201,7 @@ fn inputs_that_were_misread_get_their_exit_codes() {
         return;
     };
     let mut wrong = Vec::new();
-    for row in table
-        .lines()
-        .skip(1)
-        .filter(|row| !row.starts_with("kafka"))
-    {
+    for row in table.lines().skip(1) {
         let [file, arguments, expected, ..] = row.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{row}")
         };

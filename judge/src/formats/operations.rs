@@ -48,7 +48,7 @@ const NAMES: [(&str, &[&str]); 27] = [
 ];
 
 /// What an operation is called here.
-#[inline]
+#[inline(always)]
 pub fn name(f: Datum<'_>) -> Result<&'static str, Misfit> {
     // Comparing with a literal is much faster than searching the table.
     Ok(match f.word() {
@@ -585,11 +585,17 @@ fn integer(datum: Datum<'_>) -> Result<i64, Misfit> {
     Err(Misfit::expected("value", what, datum))
 }
 
-#[inline]
+#[inline(always)]
 pub fn key(datum: Datum<'_>) -> Result<Key, Misfit> {
     match datum {
-        Datum::Nil => Ok(SINGLE_KEY),
         Datum::Int(number) => Ok(Key::Int(number)),
+        _ => other_key(datum),
+    }
+}
+
+fn other_key(datum: Datum<'_>) -> Result<Key, Misfit> {
+    match datum {
+        Datum::Nil => Ok(SINGLE_KEY),
         Datum::Text(text) => Ok(Key::from(text)),
         // A large number is its digits, as it is where it names an entry of a JSON object.
         Datum::Word(word) => Ok(canonical_number(word).as_deref().unwrap_or(word).into()),

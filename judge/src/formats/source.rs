@@ -66,6 +66,17 @@ struct Events {
     column: usize,
 }
 
+/// The bytes that may change the state of [`Events`] within an event.
+static IS_SIGNIFICANT: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut bytes: &[u8] = b"\\\";{[()]}\n";
+    while let [byte, rest @ ..] = bytes {
+        table[*byte as usize] = true;
+        bytes = rest;
+    }
+    table
+};
+
 /// What becomes of a byte.
 enum Byte {
     /// It belongs to no event.
@@ -242,7 +253,20 @@ impl Events {
     /// Adds what belongs to the event. Tells how many bytes were used, where it begins, and whether it ended.
     fn take(&mut self, part: &[u8], event: &mut Vec<u8>) -> (usize, Option<(u64, usize)>, bool) {
         let mut start = None;
-        for (at, &byte) in part.iter().enumerate() {
+        let mut at = 0;
+        while at < part.len() {
+            // Most bytes of an event change no state, and are copied in runs.
+            if !event.is_empty() && !self.in_remark && !self.escaped {
+                let rest = &part[at..];
+                let run = rest
+                    .iter()
+                    .position(|byte| IS_SIGNIFICANT[usize::from(*byte)]);
+                let run = run.unwrap_or(rest.len());
+                event.extend_from_slice(&rest[..run]);
+                self.column += run;
+                at += run;
+            }
+            let Some(&byte) = part.get(at) else { break };
             let found = self.look(byte, !event.is_empty());
             match found {
                 Byte::Behind => return (at, start, true),
@@ -259,6 +283,7 @@ impl Events {
             if let Byte::Last = found {
                 return (at + 1, start, true);
             }
+            at += 1;
         }
         (part.len(), start, false)
     }
