@@ -2,9 +2,9 @@
 //!
 //! A sweep goes through the history and leaves the order of the pushes open for as long as it can: an element only has
 //! an interval in which it may have been pushed. A pop takes an element that may be the top one, which moves all other
-//! pushes out of that element's lifetime. Where all values are distinct, it is best for each pop to do so at once.
+//! pushes out of that element's lifetime. Each pop does so as soon as it can.
 //!
-//! Where values repeat, a pop may have to leave an element to a later pop, and that may show only much later, when
+//! Now and then a pop should have waited, above all where values repeat. That may show only much later, when
 //! another pop is stuck. A local search then repairs the earlier choices.
 
 mod problem;
@@ -20,15 +20,11 @@ use sweep::Sweep;
 /// Returns a linearization as positions among the operations, or `None` if it gives up.
 pub(crate) fn find_order(spans: &[Span<'_>], effort: &mut Effort) -> Option<Vec<usize>> {
     let problem = Problem::new(spans)?;
-    let has_choices = problem.has_repeated_values();
     let (mut sweep, mut repair) = (Sweep::new(&problem), Repair::default());
     while (sweep.time as usize) < problem.events.len() {
         effort.spend(1, problem.positions[sweep.time as usize])?;
         sweep.step();
         if !sweep.violations.is_empty() {
-            if !has_choices {
-                return None;
-            }
             repair.resolve(&mut sweep, effort)?;
         }
     }

@@ -115,13 +115,6 @@ impl Problem {
     pub fn get(&self, id: OpId) -> &Operation {
         &self.operations[id as usize]
     }
-
-    /// Returns whether a value may have been pushed more than once.
-    pub fn has_repeated_values(&self) -> bool {
-        let mut optional = self.optional_pushes.iter();
-        self.uses.iter().any(|uses| uses.pushes > 1)
-            || optional.any(|(value, all)| all.len() > 1 || self.uses[*value as usize].pushes > 0)
-    }
 }
 
 /// Returns how many of the operations can take effect by `time`.
