@@ -8,11 +8,12 @@ defaults: {nodes: 3, rate: 200}
 
 settings:
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: "entries between two snapshots, and kept after one"}
+  in-flight: {default: 2, from: 1, to: 128, help: "MaxRPCsInFlight of the transport; 1 turns pipelining off"}
 
 server:
   paths: ["{here}/bin"]
   addresses: shared
-  start: [hashicorp-raft, "{node}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}"]
+  start: [hashicorp-raft, "{node}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.in-flight}"]
   lists:
     peers: {each: "{peer}={peer:9000}"}
   ready: {post: /ready}
@@ -24,7 +25,6 @@ server:
       commit: json.commit
       first-index: json.first
       last-index: json.last
-      applied: json.applied
       images-received: json.received
   transfer: {post: "/transfer/{target}", fail: {status: 409}}
 

@@ -6,6 +6,8 @@ import com.alipay.sofa.jraft.entity.Task;
 import com.alipay.sofa.jraft.error.RaftError;
 import com.alipay.sofa.jraft.error.RaftException;
 import com.alipay.sofa.jraft.option.NodeOptions;
+import com.alipay.sofa.jraft.rpc.RaftRpcServerFactory;
+import com.alipay.sofa.jraft.rpc.impl.BoltRpcServer;
 import com.alipay.sofa.jraft.storage.snapshot.SnapshotReader;
 import com.alipay.sofa.jraft.storage.snapshot.SnapshotWriter;
 import java.io.File;
@@ -97,7 +99,10 @@ public class JRaftStore extends StateMachineAdapter {
     options.setElectionTimeoutMs(500);
     // The default does not sync the term and the vote.
     options.getRaftOptions().setSyncMeta(true);
-    store.node = new RaftGroupService("store", new PeerId(args[0], 9000), options).start();
+    // By default, the server listens on all addresses.
+    var rpc = new BoltRpcServer(new com.alipay.remoting.rpc.RpcServer(args[0], 9000, true));
+    RaftRpcServerFactory.addRaftRequestProcessors(rpc);
+    store.node = new RaftGroupService("store", new PeerId(args[0], 9000), options, rpc).start();
     store.state.listen(args[0], store::serve);
   }
 }

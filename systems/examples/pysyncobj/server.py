@@ -12,7 +12,14 @@ from socketserver import ThreadingTCPServer
 from typing import Any
 from urllib.parse import unquote
 
-from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf, SyncObjConsumer, SyncObjException, replicated
+from pysyncobj import (
+    FAIL_REASON,
+    SyncObj,
+    SyncObjConf,
+    SyncObjConsumer,
+    SyncObjException,
+    replicated,
+)
 
 # After LEADER_CHANGED or a timeout, a command may still take effect.
 REFUSALS = (FAIL_REASON.QUEUE_FULL, FAIL_REASON.MISSING_LEADER, FAIL_REASON.NOT_LEADER, FAIL_REASON.DISCARDED)
@@ -88,7 +95,7 @@ class Server(ThreadingTCPServer):
     daemon_threads = True
 
     def handle_error(self, *_: object) -> None:
-        logging.getLogger("http").debug("the client has left", exc_info=True)
+        logging.getLogger("http").debug("the client has left")
 
 
 address, data, peers, entries = sys.argv[1:]

@@ -1,6 +1,6 @@
 // A key-value server on HashiCorp's Raft library, with its stores for logs and snapshots.
 //
-// Arguments: NODE ADDRESS DATA n1=HOST:PORT,... ENTRIES-BETWEEN-SNAPSHOTS
+// Arguments: NODE ADDRESS DATA n1=HOST:PORT,... ENTRIES-BETWEEN-SNAPSHOTS MAX-RPCS-IN-FLIGHT
 package main
 
 import (
@@ -17,12 +17,11 @@ import (
 )
 
 type machine struct {
-	state             *keyvalue.State
-	applied, restored atomic.Uint64
+	state    *keyvalue.State
+	restored atomic.Uint64
 }
 
 func (m *machine) Apply(entry *raft.Log) any {
-	defer m.applied.Store(entry.Index)
 	return m.state.Apply(keyvalue.Decode(entry.Data))
 }
 
@@ -59,7 +58,9 @@ func main() {
 
 	logs := keyvalue.Must(boltdb.NewBoltStore(data + "/raft.db"))
 	snapshots := keyvalue.Must(raft.NewFileSnapshotStore(data, 2, os.Stderr))
-	transport := keyvalue.Must(raft.NewTCPTransport(address+":9000", nil, 3, 2*time.Second, os.Stderr))
+	transport := keyvalue.Must(raft.NewTCPTransportWithConfig(address+":9000", nil, &raft.NetworkTransportConfig{
+		MaxPool: 3, Timeout: 2 * time.Second, MaxRPCsInFlight: keyvalue.Must(strconv.Atoi(os.Args[6])),
+	}))
 	var members raft.Configuration
 	addresses := map[string]raft.ServerAddress{}
 	for _, peer := range strings.Split(os.Args[4], ",") {
@@ -84,7 +85,7 @@ func main() {
 			}
 			return map[string]any{
 				"leads": node.State() == raft.Leader, "leader": leader, "term": node.CurrentTerm(), "commit": node.CommitIndex(),
-				"applied": fsm.applied.Load(), "first": first, "last": node.LastIndex(), "received": fsm.restored.Load() - restoredAtStart,
+				"first": first, "last": node.LastIndex(), "received": fsm.restored.Load() - restoredAtStart,
 			}, err
 		case request.Operation == "ready" && leader != "":
 			return nil, nil

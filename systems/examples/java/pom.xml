@@ -1,0 +1,29 @@
+<!-- Lists the archives of each library. ../README.md has the commands. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>examples</groupId>
+  <artifactId>raft-libraries</artifactId>
+  <version>1</version>
+  <properties>
+    <ratis>3.3.0</ratis>
+    <jraft>1.4.1</jraft>
+  </properties>
+  <profiles>
+    <profile>
+      <id>ratis</id>
+      <dependencies>
+        <dependency><groupId>org.apache.ratis</groupId><artifactId>ratis-server</artifactId><version>${ratis}</version></dependency>
+        <dependency><groupId>org.apache.ratis</groupId><artifactId>ratis-grpc</artifactId><version>${ratis}</version></dependency>
+        <dependency><groupId>org.apache.ratis</groupId><artifactId>ratis-metrics-default</artifactId><version>${ratis}</version></dependency>
+        <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.7</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>jraft</id>
+      <dependencies>
+        <dependency><groupId>com.alipay.sofa</groupId><artifactId>jraft-core</artifactId><version>${jraft}</version></dependency>
+        <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
+      </dependencies>
+    </profile>
+  </profiles>
+</project>
