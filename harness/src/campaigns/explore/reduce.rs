@@ -85,7 +85,11 @@ impl Search<'_> {
 impl Reduction<'_> {
     async fn simplify(&mut self, mut failing: Failing) -> Result<Finding> {
         let (search, violation) = (self.search, self.violation);
-        for variants in [Scenario::shorter, Scenario::milder] {
+        for variants in [
+            Scenario::shorter,
+            Scenario::without_network_faults,
+            Scenario::milder,
+        ] {
             failing = self
                 .first_failing(variants(&failing.0), VARIANT)
                 .await?

@@ -141,6 +141,21 @@ impl Scenario {
         variants
     }
 
+    /// Returns the scenario in which a follower is left behind by a kill, if a network fault does that here. A kill needs no
+    /// namespaces, so the script of `evidence` can repeat it.
+    pub fn without_network_faults(&self) -> Vec<Variant> {
+        let mut scenario = self.clone();
+        let [(absence, None), (_, Some(_)), ..] = &mut scenario.steps[..] else {
+            return Vec::new();
+        };
+        if ![Kind::Partition, Kind::Hold].contains(&absence.kind) {
+            return Vec::new();
+        }
+        let change = format!("a kill instead of the {}", absence.kind);
+        (absence.kind, absence.variant, absence.details.peers) = (Kind::Kill, None, None);
+        vec![Variant { change, scenario }]
+    }
+
     /// Returns the scenarios under milder conditions, mildest first.
     pub fn milder(&self) -> Vec<Variant> {
         let mut variants = Vec::new();
@@ -293,6 +308,16 @@ mod tests {
             Spec::parse(&serde_yaml::to_string(&spec).unwrap(), "finding.yaml").unwrap(),
             spec
         );
+    }
+
+    #[test]
+    fn a_follower_that_was_partitioned_is_also_tried_with_a_kill() {
+        let mut partitioned = scenario();
+        assert!(partitioned.without_network_faults().is_empty());
+        partitioned.steps[0].0.kind = Kind::Partition;
+        let variants = partitioned.without_network_faults();
+        assert_eq!(variants[0].change, "a kill instead of the partition");
+        assert_eq!(variants[0].scenario.describe(), scenario().describe());
     }
 
     #[test]

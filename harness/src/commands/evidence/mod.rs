@@ -132,15 +132,10 @@ fn add_text(archive: &mut Archive, path: &Path, text: &str, like: &Path) -> io::
 
 /// Adds a run and its texts as the directory `name`. Returns why it has no replay script, if it has none.
 fn add_case(archive: &mut Archive, name: &Path, case: &Case) -> Result<Option<String>> {
-    let plan = replay::plan(case);
-    let no_replay = plan.as_ref().err().cloned();
+    let script = replay::files(case);
+    let no_replay = script.as_ref().err().cloned();
     let mut texts = Vec::from(readme::texts(case, no_replay.as_deref())?);
-    if let Ok(plan) = plan {
-        texts.extend([
-            ("replay.py", include_str!("replay.py").to_owned()),
-            ("replay.json", plan.to_string()),
-        ]);
-    }
+    texts.extend(script.unwrap_or_default());
     let spec = case.folder.join("spec.yaml");
     for (file, text) in texts {
         add_text(archive, &name.join(file), &text, &spec).usage_at(&case.folder)?;

@@ -174,7 +174,7 @@ fn again(case: &Case, no_replay: Option<&str>) -> Section {
     let section = match no_replay {
         Some(why) => section.say(&*format!("There is no replay script for this run: {why}.")),
         None => section
-            .say("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, sends the requests and faults of this run, and says in how many tries it saw a violation.")
+            .say("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, repeats the faults of this run under load, and says in how many tries it saw a violation.")
             .say(Block::Command("without shakedown", "python3 replay.py --tries 5".into())),
     };
     section

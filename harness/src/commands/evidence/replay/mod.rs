@@ -1,24 +1,43 @@
 //! What `replay.py` needs to repeat a run without this program.
+//!
+//! The script either repeats the recorded requests and faults at their times, or follows a [`schedule`] under a load of its own.
+
+mod schedule;
 
 use super::Case;
 use crate::campaigns::shrink::search::invalid_checks;
 use checker::Phase;
-use checker::history::faults::{FaultRecord, Step};
+use checker::history::faults::Step;
 use checker::history::jsonl::single;
 use serde_json::{Value, json};
 
-/// The content of `replay.json`, or why the script can't repeat this run.
-pub fn plan(case: &Case) -> Result<Value, String> {
-    let spec = &case.stored.spec;
-    let at_point = |fault: &FaultRecord| fault.proof.contains_key("point");
-    if spec
-        .schedule
-        .iter()
-        .any(|fault| fault.details.when_file().is_some())
-        || case.faults.iter().any(at_point)
-    {
-        return Err("the script cannot stop a server at a file operation; that needs shakedown's faulty disk".into());
-    }
+const CANNOT_START: &str = "the script can't start this store";
+
+/// Returns the names and contents of the script's files, or why it cannot repeat this run.
+pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> {
+    let description = description(case)?;
+    let mut files = vec![("replay.py", include_str!("replay.py").to_owned())];
+    let mut plan = match schedule::spec(case)? {
+        Some(spec) => {
+            files.push(("crashes.py", include_str!("crashes.py").to_owned()));
+            files.push(("tracer.py", include_str!("tracer.py").to_owned()));
+            schedule::plan(case, &spec, &description)?
+        }
+        None => recorded(case)?,
+    };
+    let mut copies = case.stored.files.iter();
+    let beside = copies.find_map(|file| file.copy.as_ref()?.parent()?.to_str());
+    plan["description"] = description;
+    plan["beside"] = beside.unwrap_or("nodes").into();
+    plan["settings"] = json!(case.settings);
+    plan["nodes"] = json!(case.stored.run.nodes);
+    plan["deadline"] = case.stored.spec.deadline.0.as_secs_f64().into();
+    files.push(("replay.json", plan.to_string()));
+    Ok(files)
+}
+
+/// Returns the description of the store, if the script can start it.
+fn description(case: &Case) -> Result<Value, String> {
     let store = case.description.filter(|store| store.maelstrom.is_none());
     let store =
         store.ok_or("the script needs a description of the store's servers and requests")?;
@@ -33,12 +52,22 @@ pub fn plan(case: &Case) -> Result<Value, String> {
     if ["image", "root"].iter().any(has) {
         return Err("the script starts no images".into());
     }
-    let mut asks = store.server.ready.0.iter().chain(&store.server.form);
-    if asks.any(|ask| !ask.command.is_empty() || !ask.client.is_empty())
-        || store.shares_folder()
-        || !store.server.jar.is_empty()
-    {
-        return Err("the script can't start this store".into());
+    if store.shares_folder() || !store.server.jar.is_empty() {
+        return Err(CANNOT_START.into());
+    }
+    Ok(description)
+}
+
+/// Returns the requests and faults of the run, with their times.
+fn recorded(case: &Case) -> Result<Value, String> {
+    let spec = &case.stored.spec;
+    let servers = case.description.iter().map(|store| &store.server);
+    let mut steps = servers.flat_map(|server| server.ready.0.iter().chain(&server.form));
+    if steps.any(|step| !step.command.is_empty() || !step.client.is_empty()) {
+        return Err(CANNOT_START.into());
+    }
+    if (case.faults.iter()).any(|fault| fault.proof.contains_key("point")) {
+        return Err("the script needs a schedule to stop a server at a file operation".into());
     }
     if let Some(other) = case
         .faults
@@ -89,18 +118,5 @@ pub fn plan(case: &Case) -> Result<Value, String> {
             fault.targets
         ])
     });
-    let beside = case
-        .stored
-        .files
-        .iter()
-        .find_map(|file| file.copy.as_ref()?.parent()?.to_str());
-    Ok(json!({
-        "description": description,
-        "beside": beside.unwrap_or("nodes"),
-        "settings": case.settings,
-        "nodes": case.stored.run.nodes,
-        "deadline": spec.deadline.0.as_secs_f64(),
-        "requests": Vec::from_iter(requests),
-        "faults": Vec::from_iter(faults),
-    }))
+    Ok(json!({"requests": Vec::from_iter(requests), "faults": Vec::from_iter(faults)}))
 }

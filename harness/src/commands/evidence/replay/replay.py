@@ -1,6 +1,6 @@
 """Starts the store on loopback addresses, and sends it the requests and faults of replay.json at their times.
 
-Looks for lost appends, stale reads, and two compare-and-sets from one value.
+Looks for lost appends, stale reads, and two compare-and-sets from one value. For crash points and power losses, see crashes.py.
 Exit code 1: a violation was seen; 0: none was; 2: the store could not be tested.
 """
 import argparse
@@ -144,7 +144,7 @@ def send(ask, names):
 
 class Cluster:
     def __init__(self, folder):
-        self.running, self.names, self.done, self.began = defaultdict(list), {}, [], 0
+        self.running, self.names, self.done, self.began = defaultdict(list), {}, [], 0.0
         net, count = f"127.{random.randrange(128, 255)}.{random.randrange(255)}", len(PLAN["nodes"])
         peers = [{"peer": node, "peer.number": n, "peer.addr": f"{net}.{n}"} for n, node in enumerate(PLAN["nodes"], 1)]
         for number, node in enumerate(PLAN["nodes"], 1):
@@ -182,6 +182,9 @@ class Cluster:
                 if number == signal.SIGKILL:
                     process.wait()
 
+    def request(self, step, node):
+        return send(step, self.names[node])
+
     def deploy(self):
         for node, names in self.names.items():
             os.makedirs(names["data"], 0o700)
@@ -197,7 +200,7 @@ class Cluster:
         while asks:
             ask, node = asks[0]
             try:
-                send(ask, self.names[node])
+                self.request(ask, node)
                 asks.pop(0)
             except NO_ANSWER as error:
                 if time.monotonic() > end:
@@ -210,7 +213,7 @@ class Cluster:
 
         def by_request(asked):
             ends = dict(zip(("from", "to"), listed(asked["value"])))
-            return send(STORE["operations"][asked["f"]], {**names, **asked, **ends})
+            return send(STORE["own" if asked.get("own") else "operations"][asked["f"]], {**names, **asked, **ends})
 
         def by_program(asked):
             addresses = {name: f"{other['addr']}:{STORE['port']}" for name, other in self.names.items()}
@@ -318,4 +321,7 @@ def main():
     return int(seen > 0)
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    if "schedule" in PLAN:
+        from crashes import attempt
+    sys.exit(main())

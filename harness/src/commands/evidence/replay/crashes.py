@@ -1,0 +1,341 @@
+"""Follows the schedule of replay.json, whose faults may wait for a file operation, while clients append numbers to lists.
+
+Between the faults, every server must be running and every list must have each acknowledged number once.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import functools
+import itertools
+import os
+import queue
+import random
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from replay import (
+    HERE,
+    NO_ANSWER,
+    PLAN,
+    SERVER,
+    STORE,
+    Cluster,
+    fill,
+    listed,
+    plain,
+    send,
+)
+from tracer import Call, Disk
+
+Fault = dict[str, Any]
+NODES: list[str] = PLAN["nodes"]
+CRASHES = ("kill", "power-loss")
+ERRORS = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC}
+APPENDS_PER_LIST = 100
+MAX_RESTARTS = 4
+# Time for a call that was let through to finish, and for acknowledgements that did not wait for the disk to arrive.
+GRACE_S = 0.03
+# What `*` stands for in the name of a point: numbers, hashes, and the random parts of temporary names.
+VARIABLE = r"(?:[\w-]*\d[\w-]*|[a-f]+|\w*[A-Z]\w*|(?<=tmp)\w+)"
+
+
+class Violation(Exception):
+    pass
+
+
+@dataclass
+class Trap:
+    """A fault that waits for the first of some disks to reach its point."""
+
+    fault: Fault
+    disks: list[Disk]
+    passes: Counter[Disk] = field(default_factory=Counter)
+    reached: queue.SimpleQueue[tuple[Disk, str]] = field(default_factory=queue.SimpleQueue)
+    is_sprung: threading.Lock = field(default_factory=threading.Lock)
+
+    def intercept(self, disk: Disk, call: Call, operation: str) -> bool:
+        when, kind = self.fault["when"], self.fault["kind"]
+        side, _, name = when["file"].partition(" ")
+        if disk not in self.disks or not re.fullmatch(VARIABLE.join(map(re.escape, name.split("*"))), operation):
+            return False
+        self.passes[disk] += 1
+        if self.passes[disk] <= when.get("skip", 0) or not self.is_sprung.acquire(blocking=False):
+            return False
+        if kind in ERRORS:
+            call.respond(ERRORS[kind])
+        elif kind == "disk-slow":
+            threading.Timer(self.fault["delay_ms"] / 1000, disk.perform, [call]).start()
+        elif self.fault["target"] in ("leader", "follower", "others") and "on" in when:  # The fault hits another node.
+            threading.Timer(2 * GRACE_S, disk.perform, [call]).start()
+        else:
+            disk.is_frozen = True
+            if side == "after":
+                disk.perform(call)
+        self.reached.put((disk, f"{side} {operation}"))
+        return True
+
+
+class TracedCluster(Cluster):
+    def __init__(self, directory: str) -> None:
+        super().__init__(directory)
+        self.trap: Trap | None = None
+        self.disks = {node: Disk(self.names[node]["data"], self.intercept) for node in NODES}
+        self.servers: dict[str, subprocess.Popen[bytes]] = {}
+        # The clients of the main thread.
+        self.client_at = functools.cache(self.client)
+        self.last_hit: list[str] = []
+        # A server may exit once after a disk error.
+        self.may_exit: set[str] = set()
+        self.events: list[str] = []
+        # For each list, its acknowledged numbers with the times of their requests and responses.
+        self.acknowledged: dict[int, dict[str, tuple[float, float]]] = defaultdict(dict)
+        self.is_over = threading.Event()
+
+    def intercept(self, disk: Disk, call: Call, operation: str) -> bool:
+        trap = self.trap
+        return trap is not None and trap.intercept(disk, call, operation)
+
+    def start(self, node: str) -> None:
+        self.signal(node, signal.SIGKILL)
+        self.disks[node].is_frozen = False
+        for command in [*SERVER.get("helpers", {}).values(), SERVER["start"]]:
+            ours, theirs = socket.socketpair()
+            with theirs:
+                tracer = [word.replace("{", "{{").replace("}", "}}") for word in (sys.executable, "-S", str(HERE / "tracer.py"))]
+                self.servers[node] = self.spawn(node, [*tracer, theirs.fileno(), *command], pass_fds=[theirs.fileno()])
+            threading.Thread(target=self.disks[node].watch, args=[ours], daemon=True).start()
+
+    def request(self, step: dict[str, Any], node: str, **names: object) -> Any:
+        """Performs a step of the description: a request, a command, or a call of the client program."""
+        if "command" in step:
+            if self.spawn(node, step["command"], "clients").wait() != 0:
+                raise ValueError(f"{step['command'][0]} has failed")
+            return None
+        if "client" in step:
+            name, *value = (fill(word, {**self.names[node], **names}) for word in step["client"])
+            return self.client_at(node)({"f": name, "key": 0, "value": value})
+        return send(step, {**self.names[node], **names})
+
+    def leader(self) -> str | None:
+        for node, step in itertools.product(NODES, listed(SERVER.get("status", []))):
+            with contextlib.suppress(*NO_ANSWER):
+                if "leads" in step:
+                    self.request({**step, "ok": step["leads"]}, node)
+                    return str(node)
+        return None
+
+    def candidates(self, target: str | list[str]) -> list[str]:
+        if target in ("leader", "follower"):
+            leader = self.leader()
+            return [node for node in NODES if (node == leader) == (target == "leader")]
+        if target in ("same", "others"):
+            return [node for node in NODES if (node in self.last_hit) == (target == "same")]
+        return NODES if target in ("all", "one", "matched") else listed(target)
+
+    def arm(self, fault: Fault) -> None:
+        nodes = self.candidates(fault["when"].get("on", fault["target"]))
+        self.trap = Trap(fault, [self.disks[node] for node in nodes])
+
+    def await_point(self, fault: Fault) -> tuple[str, str] | None:
+        """Returns the node that has reached the point, and its operation."""
+        if self.trap is None:
+            self.arm(fault)
+        assert self.trap
+        trap = self.trap
+        try:
+            disk, operation = trap.reached.get(timeout=fault["when"].get("within_ms", 30000) / 1000)
+        except queue.Empty:
+            if trap.is_sprung.acquire(blocking=False):
+                return None
+            disk, operation = trap.reached.get()
+        finally:
+            self.trap = None
+        time.sleep(GRACE_S)
+        return next(node for node in NODES if self.disks[node] is disk), operation
+
+    def inject(self, fault: Fault) -> list[str]:
+        """Returns the nodes that were hit."""
+        kind, target, where = fault["kind"], fault["target"], ""
+        matched: list[str] = []
+        if "when" in fault:
+            reached = self.await_point(fault)
+            if reached is None:
+                return []
+            matched, where = [reached[0]], f" when {reached[0]} was {reached[1]}"
+        is_single = target in ("matched", "one", "leader", "follower")
+        if matched and (kind not in CRASHES or is_single and self.disks[matched[0]].is_frozen):
+            nodes = matched
+        else:
+            nodes = self.candidates(target)
+            nodes = random.sample(nodes, 1) if is_single and nodes else nodes
+        if kind == "transfer":
+            return self.transfer(nodes, fault.get("peers", "follower"))
+        if kind in ERRORS:
+            self.may_exit.update(nodes)
+        if kind == "pause":
+            for node in nodes:
+                self.signal(node, signal.SIGSTOP)
+        lost = []
+        if kind in CRASHES:
+            for node in nodes:
+                self.disks[node].is_frozen = True
+            for node in nodes:
+                self.signal(node, signal.SIGKILL)
+                lost += [f"; {node} lost {text}" for text in self.disks[node].lose_power("variant" in fault)] if kind != "kill" else []
+        self.events.append(f"{self.now():.1f} s: {kind} of {', '.join(nodes)}{where}{''.join(lost)}")
+        self.last_hit = nodes
+        return nodes
+
+    def transfer(self, leaders: list[str], peers: str) -> list[str]:
+        for leader in leaders:
+            for target in [node for node in self.candidates(peers) if node != leader][:1]:
+                with contextlib.suppress(*NO_ANSWER):
+                    names = {"target": target, **{f"target.{name}": self.names[target][name] for name in ("addr", "number")}}
+                    for step in listed(SERVER.get("status", [])):
+                        if "id" in step.get("tells", {}):
+                            names["target.id"] = self.request({**step, "value": step["tells"]["id"]}, target)
+                    self.request(SERVER["transfer"], leader, **names)
+                    self.events.append(f"{self.now():.1f} s: {leader} hands the leadership to {target}")
+        return []
+
+    def heal(self, fault: Fault, nodes: list[str]) -> None:
+        for node in nodes:
+            if fault["kind"] == "pause":
+                self.signal(node, signal.SIGCONT)
+            elif self.servers[node].poll() is not None and (fault["kind"] in CRASHES or node in self.may_exit):
+                self.may_exit.discard(node)
+                self.start(node)
+
+    def follow_schedule(self) -> None:
+        faults: list[Fault] = PLAN["schedule"]
+        starts = [(fault["start_ms"], number, False) for number, fault in enumerate(faults)]
+        steps = sorted(starts + [(fault["start_ms"] + fault["duration_ms"], number, True) for number, fault in enumerate(faults)])
+        in_force: dict[int, list[str]] = {}
+        previous_ms = 0
+        for (at_ms, number, is_end), (next_ms, following, next_is_end) in zip(steps, [*steps[1:], (sys.maxsize, 0, True)]):
+            time.sleep((at_ms - previous_ms) / 1000)
+            previous_ms, fault = at_ms, faults[number]
+            if not is_end:
+                in_force[number] = self.inject(fault)
+                continue
+            # A point in a recovery is armed before the restart.
+            if next_ms == at_ms and not next_is_end and "when" in faults[following]:
+                self.arm(faults[following])
+            self.heal(fault, in_force.pop(number))
+            if not in_force and next_ms > at_ms + 1:
+                self.verify()
+        if not self.events:
+            raise OSError("no server reached a point of the schedule")
+
+    def verify(self) -> None:
+        """Waits until every server has all appends that were acknowledged so far."""
+        expected = {key: dict(numbers) for key, numbers in list(self.acknowledged.items())}
+        deadline = time.monotonic() + PLAN["recovery_timeout"]
+        exits: Counter[str] = Counter()
+        while True:
+            for node in NODES:
+                if self.servers[node].poll() is not None:
+                    if node not in self.may_exit:
+                        exits[node] += 1
+                    self.may_exit.discard(node)
+                    if exits[node] > MAX_RESTARTS:
+                        raise Violation(f"{node} has exited {exits[node]} times without a further fault{self.log_tail(node)}")
+                    self.start(node)
+            problem = self.compare(expected)
+            if problem is None and exits:
+                raise Violation(f"{', '.join(exits)} exited unexpectedly, and recovered after a restart")
+            if problem is None:
+                return
+            if time.monotonic() > deadline:
+                raise Violation(f"after {PLAN['recovery_timeout']:.0f} s without faults, {problem}")
+            time.sleep(0.2)
+
+    def log_tail(self, node: str) -> str:
+        lines = Path(self.names[node]["dir"], "log").read_text(errors="replace").splitlines()
+        return ". Its log ends with:" + "".join("\n    " + line[:300] for line in lines[-25:])
+
+    def compare(self, expected: dict[int, dict[str, tuple[float, float]]]) -> str | None:
+        """Returns what time may still repair, and raises what it cannot."""
+        has_own_reads = "list" in STORE.get("own", STORE.get("client", {}).get("own", []))
+        for (key, numbers), node in itertools.product(reversed(expected.items()), NODES):
+            try:
+                found = list(map(plain, self.client_at(node)({"f": "list", "key": key, "value": None, "own": has_own_reads}) or []))
+            except NO_ANSWER as error:
+                return f"{node} cannot be read ({error}){self.log_tail(node)}"
+            for number, count in Counter(found).items():
+                if count > 1:
+                    raise Violation(f"list {key} on {node} has {number} {count} times, although it was appended once")
+            for number in numbers.keys() - found:
+                text = f"list {key} on {node} lacks {number}, which was acknowledged at {numbers[number][1]:.1f} s"
+                for later in numbers.keys() & found:
+                    if numbers[later][0] > numbers[number][1]:
+                        raise Violation(f"{text}, but has {later}, which was appended afterwards")
+                return text + self.log_tail(node)
+        return None
+
+    def repeat(self, node: str, pause_s: float, work: Callable[[Callable[[Any], Any]], None]) -> None:
+        """Starts a client that does its work again and again."""
+        perform = self.client(node)
+
+        def run() -> None:
+            due = time.monotonic()
+            while not self.is_over.wait(max(0, due - time.monotonic())):
+                due = max(due + pause_s, time.monotonic() - pause_s)
+                with contextlib.suppress(*NO_ANSWER):
+                    work(perform)
+
+        threading.Thread(target=run, daemon=True).start()
+
+    def play(self) -> None:
+        # As with an installation long ago, the files of the first start are on the disk.
+        for disk in self.disks.values():
+            disk.sync_all()
+        self.began, numbers = time.monotonic(), itertools.count()
+
+        def append(perform: Callable[[Any], Any]) -> None:
+            number, began = next(numbers), self.now()
+            key = 1000 + number // APPENDS_PER_LIST
+            perform({"f": "append", "key": key, "value": number})
+            self.acknowledged[key][str(number)] = began, self.now()
+
+        def write(perform: Callable[[Any], Any]) -> None:
+            perform({"f": "write", "key": random.randrange(8), "value": os.urandom(PLAN["background"]["bytes"] // 2 + 1).hex()})
+
+        clients = 2 * len(NODES)
+        for node in 2 * NODES:
+            self.repeat(node, clients / PLAN["rate"], append)
+            if PLAN["background"]:
+                self.repeat(node, clients / PLAN["background"]["rate"], write)
+        self.follow_schedule()
+
+
+def attempt() -> tuple[int, list[str]]:
+    """Returns the number of acknowledged appends, and the violation with the faults before it, if there is one."""
+    sys.setswitchinterval(0.0005)  # A server waits whenever another thread has the interpreter.
+    with tempfile.TemporaryDirectory() as directory:
+        cluster, found = TracedCluster(directory), []
+        try:
+            cluster.deploy()
+            cluster.play()
+        except Violation as violation:
+            found = ["\n  ".join([*cluster.events[-6:], str(violation)])]
+        finally:
+            cluster.is_over.set()
+            for group in list(cluster.running):
+                cluster.signal(group, signal.SIGKILL)
+    if not cluster.acknowledged:
+        raise OSError("no append succeeded")
+    return sum(map(len, cluster.acknowledged.values())), found

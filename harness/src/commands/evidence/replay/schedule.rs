@@ -1,0 +1,83 @@
+//! The part of `replay.json` that `crashes.py` follows: a schedule with crash points or power losses.
+
+use super::super::Case;
+use crate::campaigns::shrink::search::invalid_checks;
+use crate::spec::Spec;
+use nemesis::{Kind, PlannedFault, Target};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The checks whose violations the script can see.
+const CHECKS: [&str; 4] = ["ledger", "replicas", "recovery", "crashes"];
+/// Time for a server to catch up, in addition to the time that it may take to start.
+const CATCH_UP_TIME: Duration = Duration::from_secs(30);
+
+/// Returns the spec whose schedule the script should follow, unless the recorded requests and faults can be repeated by time.
+pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
+    let path = case.folder.join("finding.yaml");
+    let spec = match std::fs::read_to_string(&path) {
+        Ok(text) => Spec::parse(&text, "finding.yaml").map_err(|error| error.to_string())?,
+        Err(_) => case.stored.spec.clone(),
+    };
+    let needs_tracer =
+        |fault: &PlannedFault| fault.kind == Kind::PowerLoss || fault.details.when_file().is_some();
+    Ok(spec.schedule.iter().any(needs_tracer).then_some(spec))
+}
+
+pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Value, String> {
+    if let Some(why) = spec.schedule.iter().find_map(why_unsupported) {
+        return Err(why);
+    }
+    let is_reduced = (case.finding.as_ref()).is_some_and(|merged| merged.finding.is_reproduced);
+    if let Some(level) = spec.filesystem().filter(|_| is_reduced) {
+        return Err(format!(
+            "the script cannot lose names, as the file system `{}` does",
+            level.name()
+        ));
+    }
+    let has = |operation: &str| {
+        let of_client = description["client"]["operations"].as_array();
+        description["operations"].get(operation).is_some()
+            || of_client.is_some_and(|names| names.contains(&operation.into()))
+    };
+    if !has("append") || !has("list") {
+        return Err("the script needs the operations `append` and `list`".into());
+    }
+    let invalid = invalid_checks(&case.results);
+    if !invalid.iter().any(|check| CHECKS.contains(&check.as_str())) {
+        return Err("the script does not look for this kind of violation".into());
+    }
+    let start_time = case
+        .description
+        .and_then(|store| store.server.answers_within);
+    let background =
+        (spec.background.as_ref()).filter(|background| background.rate > 0 && has("write"));
+    Ok(json!({
+        "schedule": spec.schedule,
+        "rate": spec.rate.max(1),
+        "background": background.map(|writes| json!({"rate": writes.rate, "bytes": writes.value.0})),
+        "recovery_timeout": (CATCH_UP_TIME + start_time.map_or(Duration::ZERO, |time| time.0)).as_secs(),
+    }))
+}
+
+fn why_unsupported(fault: &PlannedFault) -> Option<String> {
+    let (kind, at_point) = (fault.kind, fault.details.when_file().is_some());
+    let is_supported = match kind {
+        Kind::Kill | Kind::PowerLoss => true,
+        Kind::Pause | Kind::Transfer => !at_point,
+        Kind::DiskError | Kind::DiskFull | Kind::DiskSlow => at_point,
+        _ => false,
+    };
+    if !is_supported {
+        Some(format!("the script has no such fault as this `{kind}`"))
+    } else if matches!(
+        fault.target,
+        Target::Minority | Target::Majority | Target::Helper(..)
+    ) {
+        Some(format!("the script has no target `{}`", fault.target))
+    } else if fault.details.when.is_some() && !at_point || !fault.settings.is_empty() {
+        Some("the script neither waits for a status nor changes settings".into())
+    } else {
+        None
+    }
+}
