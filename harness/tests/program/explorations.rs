@@ -212,13 +212,12 @@ fn a_finding_is_packed_as_evidence_and_fails_its_night() {
     run(&place, &args, 1);
     let directory = newest(&root.join("runs/explore/explore"));
 
-    let output = run(&place, &["evidence", directory.to_str().unwrap()], 0);
-    assert_has(&output, &["cannot stop a server at a file operation"]);
+    run(&place, &["evidence", directory.to_str().unwrap()], 0);
     let archive = fs::File::open(root.join("evidence-explore-1.tar.gz")).unwrap();
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(archive));
     archive.unpack(root).unwrap();
     let finding = root.join("evidence-explore-1/finding-1");
-    assert!(finding.join("run/finding.yaml").exists() && !finding.join("replay.py").exists());
+    assert!(finding.join("run/finding.yaml").exists() && finding.join("run/spec.yaml").exists());
     assert_has(
         &read(&finding.join("README.md")),
         &[
@@ -250,4 +249,71 @@ fn a_finding_is_packed_as_evidence_and_fails_its_night() {
     assert_eq!(read(&night.join("suite.jsonl")).lines().count(), 1);
     let (_, plan, _) = place.run(&["suite", "suite.yaml", "--plan", "--json"]);
     assert!(!plan.contains("\"corpus\""), "{plan}");
+}
+
+#[test]
+fn a_known_bug_is_rediscovered_without_a_schedule_and_counts_on_the_board() {
+    let Some(place) = with_suite("none") else {
+        return;
+    };
+    let _turn = turn();
+    let test = json!({
+        "name": "toy", "bug": "the index is stored apart", "explore": "3m", "finds": "ledger",
+        "system": store("checkpointer.yaml"), "settings": {"mistake": "index-apart"},
+    });
+    let suite = json!({"name": "s", "seeds": [1], "tests": [test]});
+    place.write("suite.yaml", &suite.to_string());
+    let output = run(&place, &["suite", "suite.yaml"], 0);
+    assert_has(&output, &["found, as it has to be: ledger"]);
+    let (_, board, _) = place.run(&["suite", "suite.yaml", "--board", "--json"]);
+    let found = &serde_json::from_str::<Value>(&board).unwrap()["rows"][0]["found"];
+    assert_eq!([&found["runs"], &found["passed"]], [1, 1]);
+}
+
+/// Each case is a mistake of the test store, a fault that shows it, and a part of what the script reports.
+#[test]
+#[ignore = "slow: two runs and four replays"]
+fn slow_the_script_of_the_evidence_crashes_a_server_at_its_point_without_shakedown() {
+    let cases = [
+        (
+            "ack-before-sync",
+            "power-loss",
+            "before sync wal/*.log",
+            "n1 lost",
+        ),
+        (
+            "snapshot-removed-early",
+            "kill",
+            "after unlink snap/*.snap",
+            "has exited 5 times",
+        ),
+    ];
+    for (mistake, kind, point, reported) in cases {
+        let Some(place) = with_suite(mistake) else {
+            return;
+        };
+        let _turn = turn();
+        let fault = |second: u64| json!({"kind": kind, "target": "one", "start_ms": 1000 * second, "duration_ms": 0, "pause_ms": 300, "when": {"file": point}});
+        let spec = json!({
+            "system": store("checkpointer.yaml"), "settings": {"mistake": mistake, "snapshot.every": 100}, "nodes": 1,
+            "workloads": ["ledger"], "rate": 200, "prefill": "0B", "min_ops": 10, "time": "6s", "quiet": "1s", "fail_fast": true,
+            "schedule": Vec::from_iter((1..=5).map(fault)),
+        });
+        place.write("spec.yaml", &spec.to_string());
+        run(&place, &["test", "spec.yaml"], 1);
+        run(&place, &["evidence", "runs/latest", "--out", "e.tgz"], 0);
+        let replay = |preparation: &str| {
+            let script = format!("{preparation} && python3 replay.py --tries 1");
+            let mut shell = std::process::Command::new("sh");
+            let output = shell.args(["-c", &script]).current_dir(place.dir.path());
+            let output = output.output().unwrap();
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        };
+        let flawed = replay("rm -r runs && tar xzf e.tgz --strip-components 1");
+        assert_has(&flawed, &[reported, "in 1 of 1 tries"]);
+        let correct = replay(&format!(
+            "sed -i 's/\"mistake\":\"{mistake}\"/\"mistake\":\"none\"/' replay.json"
+        ));
+        assert_has(&correct, &["in 0 of 1 tries"]);
+    }
 }

@@ -103,6 +103,16 @@ pub(crate) async fn search(
     binary: Option<PathBuf>,
     session: &Session,
 ) -> Result<(Summary, Document)> {
+    search_until(store, binary, session, &|_| false).await
+}
+
+/// Like [`search`], but also ends after the first round for which `is_done` holds.
+pub(crate) async fn search_until(
+    store: &Store,
+    binary: Option<PathBuf>,
+    session: &Session,
+    is_done: &(dyn Fn(&Summary) -> bool + Sync),
+) -> Result<(Summary, Document)> {
     let publish_as = |finished| -> Result<(Summary, Document)> {
         let mut header = store.header()?;
         header.finished = finished;
@@ -113,7 +123,7 @@ pub(crate) async fn search(
     };
     // A kill must not leave the documents of an earlier, finished search behind.
     publish_as(false)?;
-    let searched = Search::open(store, binary, session)?.run().await;
+    let searched = Search::open(store, binary, session)?.run(is_done).await;
     let published = publish_as(searched.is_ok() && !session.interrupt().happened());
     searched.and(published)
 }
@@ -176,7 +186,7 @@ impl<'a> Search<'a> {
     }
 
     /// Makes rounds until the time is over, and returns what they have shown.
-    pub async fn run(mut self) -> Result<Summary> {
+    async fn run(mut self, is_done: &(dyn Fn(&Summary) -> bool + Sync)) -> Result<Summary> {
         let mut unmade = Unmade::default();
         loop {
             let summary = self.summary();
@@ -185,6 +195,7 @@ impl<'a> Search<'a> {
             let left = left.saturating_sub(self.overhead.unwrap_or_default());
             let is_over = left < MIN_ROUND_TIME && !summary.rounds.is_empty()
                 || self.header.fail_fast && !summary.findings.is_empty()
+                || is_done(&summary)
                 || summary.rounds.last().is_some_and(|round| round.bypassed)
                 || self.session.interrupt().happened();
             if is_over {

@@ -6,6 +6,7 @@ use crate::spec::Spec;
 use crate::spec::stored::Stored;
 use itertools::Itertools;
 use results::amounts::several;
+use results::explore::Store;
 use results::report::document::{Document, Rows, Section, Text, cited, code};
 use results::suite::store::{self, Night};
 use results::suite::{Because, Ended, Plan, Run};
@@ -57,7 +58,18 @@ pub fn control_of(test: &str) -> String {
     format!("{test}-control")
 }
 
+/// Returns a planned spec without its environment, and whether it is that of an exploration.
+fn comparable(mut planned: serde_json::Value) -> Option<(Spec, bool)> {
+    let fields = planned.as_object_mut()?;
+    fields.remove("env");
+    let is_exploration = fields.remove("explore").is_some();
+    Some((serde_json::from_value(planned).ok()?, is_exploration))
+}
+
 fn version(run: &Path) -> Option<String> {
+    if Store::is_one(run) {
+        return version(&run.join(&Store::at(run).summary().ok()?.rounds.first()?.run));
+    }
     let stored = Stored::read(&results::Folder::open(run).ok()?).ok()?;
     let mut facts = stored.run.machine.into_iter();
     facts
@@ -74,14 +86,8 @@ impl Tally {
                 .tests
                 .iter()
                 .find(|planned| planned.name == test.name());
-            let spec = planned
-                .and_then(|planned| serde_json::from_value::<Spec>(planned.spec.clone()).ok());
-            if spec.is_none_or(|spec| {
-                Spec {
-                    env: test.spec.env.clone(),
-                    ..spec
-                } != test.spec
-            }) {
+            let planned = planned.and_then(|planned| comparable(planned.spec.clone()));
+            if planned.is_none() || planned != test.planned_spec().ok().and_then(comparable) {
                 continue;
             }
             for run in runs

@@ -1,7 +1,11 @@
 //! Tests that are explorations. Each counts as one run of its night, and continues the coverage of the test's last one.
 //!
 //! An exploration reproduces and reduces its own findings, so the night neither reruns nor shrinks it.
+//!
+//! With `finds`, it has to rediscover a known bug. It then starts without earlier coverage, reduces nothing, and ends as soon as
+//! that check has proved a violation, so that its time is the time to the finding.
 
+use super::runner::expect_violation;
 use super::spec::Test;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::campaigns::{command_line, explore, hold, stamp};
@@ -9,6 +13,7 @@ use crate::exit::{At as _, Result};
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::{self, Contents, remove_data};
+use checker::{Validity, Verdict};
 use results::Folder;
 use results::explore::{Store, Summary};
 use results::suite::{Night, Run, store};
@@ -34,10 +39,12 @@ pub async fn explore(
             store
         }
         last => {
-            let last = last.filter(|(_, last)| last.exploration.has_subject_of(&header));
+            let is_blind = test.finds.is_some();
+            let last =
+                last.filter(|(_, last)| !is_blind && last.exploration.has_subject_of(&header));
             header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
             header.environment = session.environment().to_owned();
-            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), true);
+            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), !is_blind);
             header.program = checked.program()?;
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
             let directory = night.path().join(test.name()).join(name);
@@ -46,8 +53,10 @@ pub async fn explore(
         }
     };
     let _hold = hold(store.path())?;
-    let (summary, _) = explore::search(&store, binary, session).await?;
     let directory = store.path();
+    let wanted = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
+    let is_done = |summary: &Summary| wanted(summary).is_some();
+    let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
     let below = directory.strip_prefix(night.path()).unwrap_or(directory);
     (run.ended, run.run) = (summary.valid.into(), below.display().to_string());
     let absolute = std::path::absolute(directory).harness_at(directory)?;
@@ -56,8 +65,23 @@ pub async fn explore(
         let results = Folder::open(&directory.join(&first.finding.run))?.read_results()?;
         run.checks = invalid_checks(&results).into_iter().collect();
     }
+    let found = wanted(&summary);
     run.reason = summary.reason;
+    if let Some(check) = &test.finds {
+        expect_violation(run, check, found.as_ref());
+    }
     Ok(())
+}
+
+/// Returns the verdict of the first round in which this check has proved a violation.
+fn violation_of(check: &str, summary: &Summary, directory: &Path) -> Option<Verdict> {
+    let mut invalid =
+        (summary.rounds.iter()).filter(|round| round.valid == Some(Validity::Invalid));
+    invalid.find_map(|round| {
+        let run = Folder::open(&directory.join(&round.run)).ok()?;
+        let verdict = run.read_results().ok()?.checks.remove(check)?;
+        (verdict.valid == Validity::Invalid).then_some(verdict)
+    })
 }
 
 /// Removes the servers' data that an exploration has kept with its findings.

@@ -196,7 +196,6 @@ impl File<'_> {
             let not_for_explorations = [
                 ("time", fields.contains_key("time")),
                 ("expect", !extras.expect.is_empty()),
-                ("finds", extras.finds.is_some()),
             ];
             if extras.explore.is_some()
                 && let Some((field, _)) = not_for_explorations.iter().find(|(_, given)| *given)

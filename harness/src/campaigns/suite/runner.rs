@@ -15,7 +15,7 @@ use results::suite::reds::NOT_FOUND;
 use results::suite::store::{Corpus, History, Night};
 use results::suite::summary::{Violation, outcome_of};
 use results::suite::{self, Because, Blame, Ended, Failing, Plan, Run, Summary};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -264,7 +264,7 @@ impl Runner<'_> {
         run.reason = results.reason.clone();
         run.checks = invalid_checks(results).into_iter().collect();
         if let Some(check) = &test.finds {
-            expect_violation(run, check, &results.checks);
+            expect_violation(run, check, results.checks.get(check));
         }
         run.gates = test.expect.judge(results);
         run.repeat = judged.recorded.run.repeat.clone();
@@ -332,8 +332,7 @@ fn blame_for(failure: &Failure) -> Blame {
 }
 
 /// Judges a run in which a check has to prove a violation.
-fn expect_violation(run: &mut Run, check: &str, checks: &BTreeMap<String, Verdict>) {
-    let found = checks.get(check);
+pub(super) fn expect_violation(run: &mut Run, check: &str, found: Option<&Verdict>) {
     if let Some(found) = found.filter(|verdict| verdict.valid == Validity::Invalid) {
         run.ended = Ended::Valid;
         // The run's own reason may be another check's.
@@ -365,6 +364,7 @@ fn in_words(run: &Run) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     fn judged(checks: &[(&str, Verdict)]) -> Run {
         let checks = checks.iter().cloned();
@@ -379,7 +379,7 @@ mod tests {
             reason: "what the run says first".into(),
             ..Run::default()
         };
-        expect_violation(&mut run, "ledger", &checks);
+        expect_violation(&mut run, "ledger", checks.get("ledger"));
         run
     }
 

@@ -149,6 +149,7 @@ impl Test {
             .map(|checker| checker.name())
             .chain(self.spec.compare_replicas.then_some("replicas"))
             .chain([recovery::CHECK, recovery::STATUS_CHECK])
+            .chain(self.is_exploration().then_some("crashes"))
             .collect();
         match names.contains(&wanted.as_str()) {
             true => Ok(()),

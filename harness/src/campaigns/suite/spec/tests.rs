@@ -218,7 +218,6 @@ fn an_exploration_has_the_defaults_of_explore_and_no_thresholds() {
 fn fields_that_an_exploration_cannot_have_are_refused() {
     for (fields, problem) in [
         ("explore: 1m, time: 5s", "time: cannot be combined"),
-        ("explore: 1m, finds: ledger", "finds: cannot be combined"),
         ("explore: 1m, expect: {rpo.lost: 0}", "expect: cannot be"),
         ("explore: 0s", "explore: 0 is outside"),
     ] {
