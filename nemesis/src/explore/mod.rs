@@ -11,8 +11,10 @@
 //! | `action` | the actions, and the scheduled fault that stands for each |
 //! | `sites` | the known sites, how often each was tried, and which to arm |
 //! | `scenario` | how the time is divided among the kinds of episode |
+//! | `masking` | which faults fail so often that most rounds leave them out |
 
 mod action;
+mod masking;
 pub(crate) mod scenario;
 pub(crate) mod sites;
 
@@ -21,6 +23,7 @@ pub(crate) use action::fault;
 
 use crate::PlannedFault;
 use crate::names::named;
+use masking::Masking;
 use parking_lot::{Mutex, MutexGuard};
 use scenario::Scenarios;
 use serde::{Deserialize, Serialize};
@@ -114,6 +117,7 @@ pub struct Explorer(Mutex<State>);
 pub(crate) struct State {
     pub sites: Sites,
     pub scenarios: Scenarios,
+    pub masking: Masking,
     pub log: RoundLog,
     pub injections: u64,
     /// Moving average of the time from the end of a fault until the servers are verified.
@@ -128,6 +132,7 @@ impl Explorer {
         Self(Mutex::new(State {
             sites: Sites::new(Box::new(is_own)),
             scenarios: Scenarios::default(),
+            masking: Masking::default(),
             log: RoundLog::default(),
             injections: 0,
             recovery: Duration::ZERO,

@@ -42,8 +42,10 @@ pub(super) struct Round<'r, 'a> {
     run: &'r Run<'a>,
     explorer: &'r Explorer,
     stream: Mutex<Stream>,
-    /// The actions that this cluster allows.
+    /// The actions that this cluster allows and this round uses.
     actions: Vec<Action>,
+    /// The kinds of fault that this round leaves out, because they would end it with a known violation.
+    omitted: Vec<Kind>,
     can_transfer: bool,
     episode: Mutex<Episode>,
     /// The nodes that have got an I/O error, at which a server may stop.
@@ -68,13 +70,16 @@ impl<'r, 'a> Round<'r, 'a> {
         let is_possible = |action: &Action| {
             surroundings.nodes >= action.min_nodes() && is_available(action.kind())
         };
-        let actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
+        let mut actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
         explorer.state().actions.clone_from(&actions);
+        let omitted = explorer.state().masking.begin_round();
+        actions.retain(|action| !omitted.contains(&action.kind()));
         Self {
             run,
             explorer,
             stream: Mutex::new(Stream::derive(run.plan.seed, "nemesis/explore")),
             actions,
+            omitted,
             can_transfer: is_available(Kind::Transfer),
             episode: Mutex::default(),
             nodes_with_errors: Mutex::default(),
@@ -181,7 +186,10 @@ impl<'r, 'a> Round<'r, 'a> {
         fault: Option<&PlannedFault>,
         view: View,
     ) -> Result<Option<Victim>> {
-        if let Some(mut fault) = fault.cloned() {
+        if let Some(mut fault) = fault
+            .filter(|fault| !self.omitted.contains(&fault.kind))
+            .cloned()
+        {
             if self.stream.lock().below(LONG_FAULT_ODDS) == 0 {
                 fault.duration_ms *= LONG_FAULT_FACTOR;
             } else if fault.kind.silences() && fault.kind != Kind::Pause {
@@ -232,7 +240,12 @@ impl<'r, 'a> Round<'r, 'a> {
                 return Ok(false);
             }
             let view = View::take(self.run.ctx).await;
-            self.follow_up(fault(Kind::PowerLoss, Target::Same, 0), &victim, view)
+            let crash = if self.omitted.contains(&Kind::PowerLoss) {
+                Kind::Kill
+            } else {
+                Kind::PowerLoss
+            };
+            self.follow_up(fault(crash, Target::Same, 0), &victim, view)
                 .await?;
         }
         if !self.verify().await? {
@@ -325,6 +338,8 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.planned += episode.faults.len();
         summary.replay.extend(episode.faults.iter().cloned());
         let mut state = self.explorer.state();
+        let kinds = Vec::from_iter(episode.faults.iter().map(|fault| fault.kind));
+        state.masking.note_episode(&kinds, !is_verified);
         if is_verified {
             state.scenarios.note(scenario, took);
         } else if let Some(first) = episode.hits.first() {

@@ -6,7 +6,7 @@
 use super::window::Window;
 use super::{Round, Victim};
 use crate::explore::Site;
-use crate::{Result, Target, View, disks};
+use crate::{Kind, Result, Target, View, disks};
 use std::time::Duration;
 use testbed::NodeId;
 
@@ -28,6 +28,7 @@ impl Round<'_, '_> {
         victim: Option<Victim>,
     ) -> Result<Option<Victim>> {
         if victim.as_ref().is_some_and(|victim| victim.swallowed_error)
+            || self.omitted.contains(&Kind::PowerLoss)
             || !self.run.unhealed.lock().is_empty()
         {
             return Ok(victim);
