@@ -306,7 +306,18 @@ name: planted
 seed: 3
 reruns: 1
 shrink: 14s
-defaults: {nodes: 3, nemesis: [partition], time: 10s, quiet: 1s, rate: 400, prefill: 0B, min_ops: 100, workloads: [register]}
+defaults:
+  nodes: 3
+  nemesis: [partition]
+  time: 10s
+  quiet: 1s
+  rate: 400
+  prefill: 0B
+  min_ops: 100
+  # The clients of a partitioned server soon give up their writes, and read a register that the others have changed.
+  deadline: 300ms
+  clients: 6
+  workloads: ['register:threads-per-key=6:cas=0']
 tests: [{name: reads}]
 ";
     let suite = place.write("planted.yaml", suite);
