@@ -193,7 +193,7 @@ impl<'a> Writes<'a> {
         }
     }
 
-    /// Of the elements seen the one invoked last, of the others the one acknowledged first, and an element that nobody added.
+    /// Returns the last-invoked element that the read saw, the first-acknowledged one that it missed, and one that nobody added.
     fn split_set(&self, key: &'a Key, items: &[i64]) -> (By<'a>, By<'a>, Option<Cell<'a>>) {
         let mut stranger = None;
         let seen: HashSet<i64> = items.iter().copied().collect();

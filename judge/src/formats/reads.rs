@@ -174,9 +174,10 @@ impl Shapes {
     fn kind(&self, usage: &Usage, is_misread: bool, overall: &Overall) -> Kind {
         let is_list = usage.listed || usage.appended || (usage.added && self.has_broadcasts);
         if usage.replaced || (usage.written && (usage.appended || usage.has_scalars())) {
-            return match usage.appended || usage.added {
-                true => Kind::Unclear,
-                false => Kind::Register,
+            return if usage.appended || usage.added {
+                Kind::Unclear
+            } else {
+                Kind::Register
             };
         }
         // A history of sets or lists under a model of registers has the wrong model, not wrong results.
