@@ -1,6 +1,9 @@
-//! The command line: its commands, each with its flags in a file of its own, and what several share in [`flags`](crate::flags).
-//! These texts are the reference: docs repeat none of them.
+//! The command line. Each command defines its flags in its own file under [`commands`](crate::commands), and shared
+//! flags are in [`flags`](crate::flags).
+//!
+//! The doc comments on commands and flags are the `--help` text and the reference; `docs/` does not repeat them.
 
+mod help;
 mod parser;
 
 use crate::commands::{
@@ -19,67 +22,71 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Deploy a cluster, load it, break it, judge it, measure its recovery
-    #[command(after_long_help = exit::HELP, arg = parser::filesystem_flag())]
+    /// Run a cluster under load and faults, check the history, and measure recovery
+    #[command(after_help = help::TEST, after_long_help = help::after(exit::HELP, help::TEST), arg = parser::filesystem_flag())]
     Test(Box<test::Test>),
-    /// Crash a store at every file operation of its snapshots and its recovery, and report what breaks
-    #[command(after_long_help = exit::HELP)]
+    /// Crash a store at every file operation of its snapshots and recovery
+    #[command(after_help = help::EXPLORE, after_long_help = help::after(exit::HELP, help::EXPLORE))]
     Explore(Box<explore::Explore>),
-    /// Judge and measure a recorded run again
+    /// Check and measure a recorded run again
     #[command(after_long_help = exit::HELP)]
     Analyze(analyze::Analyze),
-    /// Compare runs, sweeps or suites: what changed, by how much, how surely
+    /// Compare runs, sweeps or suites, and report significant changes
+    #[command(after_help = help::COMPARE)]
     Compare(compare::Compare),
-    /// Judge a history file
-    #[command(after_long_help = exit::HELP)]
+    /// Check a history file against a consistency model
+    #[command(after_help = help::CHECK, after_long_help = help::after(exit::HELP, help::CHECK))]
     Check(check::Check),
-    /// Write a history file in our own format
+    /// Convert a history file to shakedown's JSON Lines format
     Convert(convert::Convert),
-    /// Make up a history file: of any length, of many models, with a violation if wanted
+    /// Generate a synthetic history, optionally with a violation
     GenHistory(gen_history::GenHistory),
-    /// Write the report of a recorded run or an exploration again and say where it is
+    /// Regenerate the report of a run or an exploration and print its path
     Report(report::Report),
-    /// List systems with their settings, workloads, faults, models and environments
+    /// List systems and their settings, workloads, faults, models and environments
     List(list::List),
-    /// Say what this machine can do, and how to get the rest
+    /// Check which features work on this machine, and how to enable the others
     Doctor(doctor::Doctor),
-    /// Keep a cluster running on this machine
+    /// Start, inspect or stop a local strata cluster
     Cluster(cluster::Cluster),
-    /// Undo what a killed harness may have left behind
+    /// Clean up the processes and faults that a killed run left behind
     Heal(heal::Heal),
-    /// Remove runs that nobody needs; failures stay, and nothing is touched without --delete
+    /// Remove old runs, keeping failures (a dry run without --delete)
+    #[command(after_help = help::GC)]
     Gc(gc::Gc),
-    /// Measure what the harness itself costs
+    /// Benchmark the interpreter and the checkers
     Bench(bench::Bench),
-    /// Make an invalid run smaller: fewer faults, less time and load, and it still fails
-    #[command(after_long_help = exit::HELP)]
+    /// Reduce an invalid run to a smaller test that still fails
+    #[command(after_help = help::SHRINK, after_long_help = help::after(exit::HELP, help::SHRINK))]
     Shrink(shrink::Shrink),
-    /// Pack an invalid run, or the findings of an exploration, for the maintainers of the store
+    /// Pack an invalid run or an exploration's findings into a bug report
     Evidence(evidence::Evidence),
-    /// Find the first of several programs, releases or commits that fails a test, even if it fails seldom
-    #[command(after_long_help = bisect::HELP)]
+    /// Find the first program, release or commit that fails a test, even a flaky one
+    #[command(after_help = help::BISECT, after_long_help = help::after(bisect::HELP, help::BISECT))]
     Bisect(bisect::Bisect),
-    /// Run one test over a grid of settings and faults: what a setting costs, and what it buys
-    #[command(after_long_help = exit::HELP)]
+    /// Run a test over a grid of settings and faults to compare cost and recovery
+    #[command(after_help = help::SWEEP, after_long_help = help::after(exit::HELP, help::SWEEP))]
     Sweep(sweep::SweepArgs),
-    /// Find the checkpoint setting that meets a recovery time at the least cost
-    #[command(after_long_help = exit::HELP)]
+    /// Find the cheapest checkpoint setting that meets a recovery time objective
+    #[command(after_help = help::TUNE, after_long_help = help::after(exit::HELP, help::TUNE))]
     Tune(tune::TuneArgs),
-    /// Run many tests: thresholds, seeds that failed before first, JUnit, a page, the trend over nights
+    /// Run many tests with thresholds, JUnit output and trends over time
+    #[command(after_help = help::SUITE)]
     Suite(suite::SuiteArgs),
-    /// Join the parts of a suite, a sweep or an exploration that several machines ran
+    /// Merge the parts of a suite, sweep or exploration that ran on several machines
     #[command(after_long_help = exit::HELP)]
     Merge(merge::Merge),
-    /// Show the runs as web pages, on this machine only: list, nights, reports, live runs, comparisons, trends
+    /// Browse runs, reports, comparisons and trends in a local web server
     Serve(serve::Serve),
-    /// Test a store of your own: try its description, or begin one
+    /// Write and validate the description of your own store
+    #[command(after_help = help::SYSTEM)]
     System(system::System),
-    /// Run the store that this program carries: a server, its data folders, its benchmarks
+    /// Run the built-in store: its server, data tools and benchmarks
     Strata(Strata),
-    /// Connect a program of Maelstrom's with other nodes: its servers run this
+    /// Connect a Maelstrom program to the other nodes (used internally)
     #[command(name = systems::maelstrom::CARRIED.0, hide = true)]
     MaelstromNode(MaelstromNode),
-    /// Become a program in an image: servers and clients begin as this
+    /// Execute a program inside a container image (used internally)
     #[command(name = testbed::container::COMMAND, hide = true)]
     InContainer {
         /// The container, in JSON
@@ -88,16 +95,16 @@ pub enum Command {
         #[arg(last = true)]
         command: Vec<String>,
     },
-    /// Print what a shell needs to complete these commands
+    /// Print a shell completion script
     Completions(completions::Completions),
     /// Write the manual pages
     Man(man::Man),
-    /// Play strata's replicas on simulated disks, network and clocks, seed after seed
-    #[command(after_long_help = exit::HELP)]
+    /// Test strata in a deterministic simulation of disks, network and clocks
+    #[command(after_help = help::SIM, after_long_help = help::after(exit::HELP, help::SIM))]
     Sim(sim::Sim),
 }
 
-/// Runs a command; its exit code.
+/// Runs a command and returns its exit code.
 pub fn run(cli: Cli) -> Result<u8> {
     match cli.command {
         Command::Test(args) => test::run(&args),
@@ -153,11 +160,11 @@ pub struct Strata {
 
 #[derive(Debug, Args)]
 pub struct MaelstromNode {
-    /// Its name
+    /// Name of this node
     pub name: String,
-    /// Where it takes messages
+    /// Address to receive messages on
     pub listen: SocketAddr,
-    /// Another node, and where it is reached
+    /// Name and address of another node
     #[arg(long = "peer", value_name = "NAME=ADDRESS", value_parser = peer)]
     pub peers: Vec<(String, SocketAddr)>,
     /// The program and its arguments
@@ -171,13 +178,13 @@ fn peer(text: &str) -> std::result::Result<(String, SocketAddr), String> {
     peer.ok_or_else(|| "expected NAME=ADDRESS:PORT".to_owned())
 }
 
-// Where they were found before.
+// Re-exported at their former paths for compatibility.
 pub use crate::flags::{Deployment, Input, Output, override_with};
 
-#[deprecated(note = "it is called flags::CheckLimits")]
+#[deprecated(note = "renamed to flags::CheckLimits")]
 pub type Limits = crate::flags::CheckLimits;
 
-#[deprecated(note = "it is called flags::RunsFolder")]
+#[deprecated(note = "renamed to flags::RunsFolder")]
 pub type Store = crate::flags::RunsFolder;
 
 #[cfg(test)]

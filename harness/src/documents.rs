@@ -1,4 +1,4 @@
-//! Keeps the manual true: its links lead somewhere, its commands are understood, and its tables name what there is.
+//! Tests of the documentation: links resolve, commands parse, and tables match the code.
 
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::cli::Cli;
@@ -14,19 +14,20 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The pages of the manual and of the README, each with its text.
+/// Returns the path and text of every documentation page.
 fn pages() -> Vec<(PathBuf, String)> {
-    let mut folders = vec![root().join("docs")];
+    let mut directories = vec![root().join("docs")];
     let mut paths = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
         .map(|name| root().join(name))
         .to_vec();
     paths.push(root().join("vagrant/README.md"));
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
-            match path.is_dir() {
-                true => folders.push(path),
-                false => paths.push(path),
+            if path.is_dir() {
+                directories.push(path)
+            } else {
+                paths.push(path)
             }
         }
     }
@@ -42,7 +43,7 @@ fn page(name: &str) -> String {
     fs::read_to_string(root().join("docs").join(name)).unwrap()
 }
 
-/// The lines outside of blocks of code, and those inside of blocks of this language.
+/// Returns the lines outside code blocks, and the lines inside blocks of the given language.
 fn parts<'a>(text: &'a str, language: &str) -> (Vec<&'a str>, Vec<&'a str>) {
     let (mut prose, mut code) = (Vec::new(), Vec::new());
     let mut block = None;
@@ -58,7 +59,7 @@ fn parts<'a>(text: &'a str, language: &str) -> (Vec<&'a str>, Vec<&'a str>) {
     (prose, code)
 }
 
-/// A heading as the fragment of an address, as GitHub makes it.
+/// Returns the URL fragment that GitHub generates for a heading.
 fn fragment(heading: &str) -> String {
     let kept = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
     let text = heading.trim_start_matches('#').trim().to_lowercase();
@@ -69,7 +70,7 @@ fn fragment(heading: &str) -> String {
 }
 
 #[test]
-fn every_link_leads_to_a_file_and_a_heading() {
+fn every_link_resolves_to_a_file_and_a_heading() {
     let mut links = 0;
     for (path, text) in pages() {
         let prose = parts(&text, "").0.join("\n");
@@ -84,7 +85,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
                 "" => path.clone(),
                 file => path.parent().unwrap().join(file),
             };
-            assert!(to.exists(), "{}: {link} leads nowhere", path.display());
+            assert!(to.exists(), "{}: {link} does not exist", path.display());
             if !heading.is_empty() {
                 let text = fs::read_to_string(to).unwrap();
                 let mut headings = parts(&text, "")
@@ -102,7 +103,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
     assert!(links > 50, "only {links} links were found");
 }
 
-/// The arguments of `shakedown` in a line of a shell, if it runs this program, or `strata`, which is a part of it.
+/// Returns the `shakedown` arguments of a shell command, if it runs `shakedown` or its subcommand `strata`.
 fn arguments(command: &str) -> Option<Vec<String>> {
     let words = shell::split(command).unwrap();
     let mut words = words
@@ -119,16 +120,16 @@ fn arguments(command: &str) -> Option<Vec<String>> {
         }
         _ => return None,
     };
-    let of_the_shell = |word: &String| [">", "&", "|"].contains(&word.as_str());
+    let is_shell_operator = |word: &String| [">", "&", "|"].contains(&word.as_str());
     Some(
         own.into_iter()
-            .chain(words.take_while(|word| !of_the_shell(word)))
+            .chain(words.take_while(|word| !is_shell_operator(word)))
             .collect(),
     )
 }
 
 #[test]
-fn every_command_is_understood() {
+fn every_documented_command_parses() {
     let mut commands = 0;
     for (path, text) in pages() {
         let code = parts(&text, "sh").1.join("\n").replace("\\\n", " ");
@@ -151,12 +152,12 @@ fn every_command_is_understood() {
     assert!(commands > 50, "only {commands} commands were found");
 }
 
-/// What stands between backticks.
+/// Returns the spans between backticks.
 fn quoted(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
 
-/// The cells of the table that begins with this heading, row by row.
+/// Returns the cells of the table with this header line, row by row.
 fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
     let (_, table) = text
         .split_once(heading)
@@ -168,7 +169,7 @@ fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
     rows.map(|row| row.split('|').skip(1).collect()).collect()
 }
 
-/// The names in the first column of a table.
+/// Returns the quoted names in the first column of a table.
 fn first_column<'a>(text: &'a str, heading: &str) -> BTreeSet<&'a str> {
     table(text, heading)
         .into_iter()
@@ -183,7 +184,7 @@ fn every_source_file_that_is_named_exists() {
         let prose = parts(&text, "").0.join("\n");
         for path in quoted(&prose).filter(|text| text.contains("/src/") || text.contains("/tests/"))
         {
-            // `<name>` stands for any.
+            // `<name>` is a placeholder, so only the path before it is checked.
             let known = path.split('<').next().unwrap();
             assert!(
                 root().join(known).exists(),
@@ -197,7 +198,7 @@ fn every_source_file_that_is_named_exists() {
 }
 
 #[test]
-fn the_tables_that_an_addition_needs_are_where_the_manual_says() {
+fn the_extension_points_are_in_the_documented_files() {
     let text = page("extending.md");
     let mut looked_up = 0;
     for row in table(&text, "| addition | file | row |") {
@@ -232,16 +233,16 @@ fn the_table_of_stores_has_all_of_them() {
 }
 
 #[test]
-fn every_model_and_workload_is_told_of() {
+fn every_model_and_workload_is_documented() {
     let text = page("checking.md");
-    let told: BTreeSet<_> = quoted(&parts(&text, "").0.join("\n"))
+    let documented: BTreeSet<_> = quoted(&parts(&text, "").0.join("\n"))
         .map(|name| name.split(['=', ':']).next().unwrap().to_owned())
         .collect();
     let models = checker::MODELS.iter().map(|(name, _)| *name);
     for name in models.chain(workloads::ALL.iter().map(|workload| workload.name)) {
         assert!(
-            told.contains(name),
-            "docs/checking.md does not tell of {name}"
+            documented.contains(name),
+            "docs/checking.md does not mention {name}"
         );
     }
 }
@@ -253,27 +254,30 @@ fn the_table_of_isolation_levels_has_all_of_them() {
     let known: BTreeSet<_> = known
         .filter(|level| !level.starts_with("strong-") && level != "strict-serializable")
         .collect();
-    let told = first_column(&text, "| level | extends |");
+    let documented = first_column(&text, "| level | extends |");
     assert_eq!(
-        told.into_iter().map(str::to_owned).collect::<BTreeSet<_>>(),
+        documented
+            .into_iter()
+            .map(str::to_owned)
+            .collect::<BTreeSet<_>>(),
         known
     );
 }
 
 #[test]
-fn the_fields_of_a_sweep_and_their_defaults_are_those_of_the_code() {
+fn the_documented_sweep_fields_and_defaults_match_the_code() {
     let text = page("runs.md");
     let rows = table(&text, "| field | default | meaning |");
-    let told: BTreeSet<_> = rows.iter().flat_map(|row| quoted(row[0])).collect();
-    let refusal = serde_yaml::from_str::<SweepSpec>("no_such_field: 1")
+    let documented: BTreeSet<_> = rows.iter().flat_map(|row| quoted(row[0])).collect();
+    let rejection = serde_yaml::from_str::<SweepSpec>("no_such_field: 1")
         .unwrap_err()
         .to_string();
     // `part` is what `--part` stores.
-    let known: BTreeSet<_> = quoted(&refusal)
+    let known: BTreeSet<_> = quoted(&rejection)
         .skip(1)
         .filter(|name| *name != "part")
         .collect();
-    assert_eq!(told, known, "{refusal}");
+    assert_eq!(documented, known, "{rejection}");
 
     let fields = rows
         .iter()

@@ -1,14 +1,14 @@
-//! Exit codes, as every command returns them, and the errors that end a command without a verdict.
+//! The exit codes of all commands, and the errors that abort a command without a verdict.
 
 use checker::Validity;
 use std::fmt;
 use std::path::Path;
 
-/// The judged history is valid and every gate was passed.
+/// The history is valid and every gate passed.
 pub const VALID: u8 = 0;
 /// A violation was proved.
 pub const INVALID: u8 = 1;
-/// Nothing was proved: a limit ran out, or nothing was really tested.
+/// The verdict is unknown: a limit was reached, or too little was tested.
 pub const UNKNOWN: u8 = 2;
 /// A stated threshold was missed.
 pub const THRESHOLD: u8 = 3;
@@ -17,22 +17,22 @@ pub const USAGE: u8 = 254;
 /// The harness itself failed.
 pub const HARNESS: u8 = 255;
 
-/// Shown below `--help`.
+/// The list of exit codes in `--help`.
 pub const HELP: &str = "Exit codes:
   0    valid
   1    invalid: a violation was proved
-  2    unknown: a limit ran out, or nothing was really tested
+  2    unknown: a limit was reached, or too little was tested
   3    a stated threshold was missed
   254  bad usage: command line, spec or input file
   255  the harness itself failed
-The worst of several wins: 255, 1, 3, 2, 0.";
+If several apply, the order of precedence is 255, 1, 3, 2, 0.";
 
-/// Why a command ended without a verdict.
+/// An error that aborts a command without a verdict.
 #[derive(Debug)]
 pub enum Failure {
     /// The user's input is wrong; the text names the field, file or node.
     Usage(anyhow::Error),
-    /// The harness or its surroundings failed.
+    /// The harness or its environment failed.
     Harness(anyhow::Error),
 }
 
@@ -47,7 +47,7 @@ impl Failure {
         Failure::Harness(anyhow::anyhow!("{text}"))
     }
 
-    /// The same, with what it is about in front.
+    /// Prefixes the message with the subject that it is about.
     pub fn of(self, what: impl fmt::Display) -> Self {
         match self {
             Failure::Usage(error) => Failure::usage(format!("{what}: {error:#}")),
@@ -63,11 +63,11 @@ impl Failure {
     }
 }
 
-/// Puts the file or folder that an error is about in front of it.
+/// Converts an error into a [`Failure`] whose message starts with a path.
 pub trait At<T> {
-    /// It is the user's: named by them, or theirs to mend.
+    /// Reports a usage error: the user named the path or has to fix the file.
     fn usage_at(self, path: &Path) -> Result<T>;
-    /// It is the harness's own.
+    /// Reports a harness failure.
     fn harness_at(self, path: &Path) -> Result<T>;
 }
 
@@ -81,7 +81,7 @@ impl<T, E: fmt::Display> At<T> for std::result::Result<T, E> {
     }
 }
 
-/// Anything that is not marked as the user's mistake is ours.
+/// Any error that is not explicitly a usage error is a harness failure.
 impl<E: Into<anyhow::Error>> From<E> for Failure {
     fn from(error: E) -> Self {
         Failure::Harness(error.into())
@@ -109,13 +109,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_verdict_has_the_code_of_the_contract() {
+    fn each_verdict_has_its_documented_exit_code() {
         let codes = [Validity::Valid, Validity::Invalid, Validity::Unknown].map(code_of);
         assert_eq!(codes, [0, 1, 2]);
     }
 
     #[test]
-    fn an_error_of_a_library_counts_as_ours() {
+    fn a_library_error_is_a_harness_failure() {
         let failure: Failure = std::io::Error::other("disk on fire").into();
         assert_eq!(
             (failure.code(), failure.to_string().as_str()),

@@ -8,26 +8,36 @@ use results::report::Document;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// What is deployed, and where: fields of a spec that a flag changes.
+/// The headings under which `--help` groups flags.
+pub(crate) mod heading {
+    pub const SYSTEM: &str = "System";
+    pub const LOAD: &str = "Load";
+    pub const FAULTS: &str = "Faults";
+    pub const CHECKING: &str = "Checking";
+    pub const INPUT: &str = "Input";
+    pub const OUTPUT: &str = "Output";
+}
+
+/// Flags that override which system a spec deploys, and where.
 #[derive(Debug, Default, PartialEq, Args)]
 pub struct Deployment {
     /// System to test
-    #[arg(long)]
+    #[arg(long, help_heading = heading::SYSTEM)]
     pub system: Option<String>,
     /// A setting of the system, for example checkpoint.every=1000; may be repeated (see `shakedown list`)
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SYSTEM)]
     pub settings: Vec<String>,
-    /// Where to run: auto, netns, loopback, ssh or vagrant
-    #[arg(long)]
+    /// Environment: auto, netns, loopback, ssh or vagrant
+    #[arg(long, help_heading = heading::SYSTEM)]
     pub env: Option<String>,
-    /// File that lists the machines of ssh; for vagrant the folder of the Vagrantfile
-    #[arg(long, visible_alias = "hosts", value_name = "PATH")]
+    /// For ssh, the file that lists the machines; for vagrant, the directory of the Vagrantfile
+    #[arg(long, visible_alias = "hosts", value_name = "PATH", help_heading = heading::SYSTEM)]
     pub inventory: Option<PathBuf>,
     /// Number of nodes
-    #[arg(long)]
+    #[arg(long, help_heading = heading::SYSTEM)]
     pub nodes: Option<usize>,
-    /// Bytes written before the run under keys that no workload uses, for example 64MiB; 0B: none
-    #[arg(long)]
+    /// Amount of data to write before the run, under keys that no workload uses, for example 64MiB; 0B for none
+    #[arg(long, help_heading = heading::SYSTEM)]
     pub prefill: Option<Size>,
 }
 
@@ -43,7 +53,7 @@ impl Deployment {
         spec.set_all(&self.settings)
     }
 
-    /// Whether any of them was given.
+    /// Returns whether any of these flags was given.
     pub fn is_given(&self) -> bool {
         *self != Self::default()
     }
@@ -59,17 +69,17 @@ pub fn override_with<T: Clone>(field: &mut T, flag: &Option<T>) {
 /// Limits of the checkers.
 #[derive(Debug, Args)]
 pub struct CheckLimits {
-    /// Time that each checker may take
-    #[arg(long, visible_alias = "time-limit")]
+    /// Time limit for each checker
+    #[arg(long, visible_alias = "time-limit", help_heading = heading::CHECKING)]
     pub check_time: Option<Span>,
-    /// Memory that each checker may take, for example 1GiB
-    #[arg(long, visible_alias = "memory-limit")]
+    /// Memory limit for each checker, for example 1GiB
+    #[arg(long, visible_alias = "memory-limit", help_heading = heading::CHECKING)]
     pub check_memory: Option<Size>,
 }
 
 #[derive(Debug, Args)]
 pub struct RunsFolder {
-    /// Folder that keeps the runs
+    /// Directory in which runs are stored
     #[arg(
         long,
         value_name = "DIR",
@@ -81,67 +91,68 @@ pub struct RunsFolder {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct Output {
-    /// One JSON document on standard output
-    #[arg(long)]
+    /// Print the result as JSON on standard output
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
-    /// No progress
-    #[arg(long, short)]
+    /// Do not show progress
+    #[arg(long, short, help_heading = heading::OUTPUT)]
     pub quiet: bool,
 }
 
 impl Output {
-    /// Prints a value as JSON, or what `text` prints for people.
+    /// Prints `value` as JSON with `--json`, and calls `text` otherwise.
     pub fn print(self, value: &impl Serialize, text: impl FnOnce()) -> Result<()> {
-        match self.json {
-            true => println!("{}", serde_json::to_string_pretty(value)?),
-            false => text(),
+        if self.json {
+            println!("{}", serde_json::to_string_pretty(value)?)
+        } else {
+            text()
         }
         Ok(())
     }
 
-    /// The same with JSON in one line.
+    /// Like [`Self::print`], with the JSON on one line.
     pub fn print_line(self, value: &impl Serialize, text: impl FnOnce()) -> Result<()> {
-        match self.json {
-            true => println!("{}", serde_json::to_string(value)?),
-            false => text(),
+        if self.json {
+            println!("{}", serde_json::to_string(value)?)
+        } else {
+            text()
         }
         Ok(())
     }
 }
 
-/// Files for people that are written besides those in the folder of the results.
+/// Report files to write in addition to those in the results directory.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Pages {
-    /// Also write the page here
-    #[arg(long, value_name = "FILE")]
+    /// Also write the report as HTML to this file
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub html: Option<PathBuf>,
-    /// Also write it as Markdown here
-    #[arg(long, value_name = "FILE")]
+    /// Also write the report as Markdown to this file
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub markdown: Option<PathBuf>,
 }
 
 impl Pages {
-    pub fn write(&self, said: &Document) -> Result<()> {
+    pub fn write(&self, document: &Document) -> Result<()> {
         if let Some(path) = &self.html {
-            std::fs::write(path, said.html()).usage_at(path)?;
+            std::fs::write(path, document.html()).usage_at(path)?;
         }
         if let Some(path) = &self.markdown {
-            std::fs::write(path, said.markdown()).usage_at(path)?;
+            std::fs::write(path, document.markdown()).usage_at(path)?;
         }
         Ok(())
     }
 }
 
-/// How a history file is understood.
+/// Flags that control how a history file is parsed.
 #[derive(Debug, Args)]
 pub struct Input {
-    /// Its format: jsonl, jepsen-edn, porcupine-log, porcupine-kv, plume or awdit; default: what it looks
-    /// like
-    #[arg(long)]
+    /// Input format: jsonl, jepsen-edn, porcupine-log, porcupine-kv, plume or awdit; default: detected from the content
+    #[arg(long, help_heading = heading::INPUT)]
     pub format: Option<Format>,
-    /// What a read of nil in a register says: `seen`, it held nothing, or `unknown`, nothing, as Knossos has
-    /// it; default: unknown in jepsen-edn, seen in the others
-    #[arg(long, value_name = "HOW", value_parser = nil_reads)]
+    /// Meaning of a register read that returns nil: `seen` (the register was empty) or `unknown` (no information, as in
+    /// Knossos); default: unknown for jepsen-edn, otherwise seen
+    #[arg(long, value_name = "HOW", value_parser = nil_reads, help_heading = heading::INPUT)]
     pub nil_reads: Option<NilReads>,
 }
 

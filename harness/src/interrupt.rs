@@ -1,11 +1,12 @@
-//! Ctrl-C: the first ends the load, heals, saves and judges; the second ends the program at once.
+//! Handles Ctrl-C. The first one stops the load, after which the run is healed, saved and checked. The second exits at
+//! once.
 
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// A terminal sends Ctrl-C to every process of the foreground group, and a supervising process may pass it
 /// on: signals closer together than this count as one.
-const SAME: Duration = Duration::from_millis(300);
+const DEBOUNCE: Duration = Duration::from_millis(300);
 
 #[derive(Clone)]
 pub struct Interrupt {
@@ -30,12 +31,12 @@ impl Interrupt {
                     None => {
                         first = Some(Instant::now());
                         eprintln!(
-                            "stopping: healing, then judging what was recorded (again: end at once)"
+                            "stopping: healing, then checking the history so far (press Ctrl-C again to exit at once)"
                         );
                         sender.send_replace(true);
                     }
-                    Some(first) if first.elapsed() > SAME => {
-                        // Processes and namespaces end with this one; `shakedown heal` checks the rest.
+                    Some(first) if first.elapsed() > DEBOUNCE => {
+                        // Child processes and namespaces die with this process; `shakedown heal` cleans up the rest.
                         std::process::exit(130);
                     }
                     Some(_) => {}

@@ -1,15 +1,15 @@
-//! The controller: the `shakedown` command.
+//! The `shakedown` command, which deploys a store, runs workloads and faults against it, and checks the results.
 //!
-//! It has three layers, and each knows only those below it:
+//! The crate has three layers, each of which depends only on those below it:
 //!
 //! | layer | modules |
 //! |---|---|
-//! | commands | [`cli`] is the command line, [`commands`] has one file a command, [`flags`] what they share; [`serve`] shows the runs as web pages, [`gc`] decides which may go |
-//! | [`campaigns`] | what makes many runs and can be gone on with: suites, sweeps, tunings, comparisons in turns, shrinking |
-//! | runs | [`run::test`] reads as the phases of a run; its settings are a [`spec`], operations are performed by the [`interpreter`], availability is watched by [`watch`] |
+//! | commands | [`cli`] defines the command line, [`commands`] has one module per command, and [`flags`] has their shared flags; [`serve`] is the web server, and [`gc`] selects runs to remove |
+//! | [`campaigns`] | resumable series of runs: suites, sweeps, tunings, A/B comparisons, shrinking |
+//! | runs | [`run::test`] lists the phases of a run; a [`spec`] holds its settings, the [`interpreter`] performs its operations, and [`watch`] monitors availability |
 //!
-//! [`exit`] has the exit codes of the contract, [`run_store`] finds what lies in the folder of all runs. [`simulated`] plays
-//! workloads in strata's simulation.
+//! [`exit`] defines the exit codes, [`run_store`] walks the runs directory, and [`simulated`] runs workloads in
+//! strata's simulation.
 
 pub mod campaigns;
 pub mod cli;
@@ -30,5 +30,5 @@ pub mod simulated;
 pub mod spec;
 pub mod watch;
 
-// Where they were found before.
+// Re-exported at their former paths for compatibility.
 pub use campaigns::{compare, merge, part, shrink, suite, sweep, tune};

@@ -1,7 +1,7 @@
-//! `shakedown.log` of the run folder: what the harness and its libraries have to say.
+//! Writes the log messages of the harness and its libraries to `shakedown.log` in the run directory.
 //!
-//! One subscriber for the process, whose lines go to the file of the run that is under way; between runs they go
-//! nowhere.
+//! The process has one `tracing` subscriber, which writes to the file of the most recently started run. Messages before
+//! the first run are discarded.
 
 use parking_lot::Mutex;
 use std::fs::File;
@@ -10,11 +10,11 @@ use std::path::Path;
 
 static FILE: Mutex<Option<File>> = Mutex::new(None);
 
-/// From now on, lines go to this file.
+/// Redirects all further log messages to this file.
 pub fn to(path: &Path) -> io::Result<()> {
     let file = File::options().create(true).append(true).open(path)?;
     if FILE.lock().replace(file).is_none() {
-        // A second subscriber is impossible, and not needed.
+        // This fails only if a subscriber is already installed, which is fine.
         let _ = tracing_subscriber::fmt()
             .with_ansi(false)
             .with_writer(|| Target)
@@ -28,7 +28,7 @@ struct Target;
 impl Write for Target {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(file) = FILE.lock().as_mut() {
-            // A full disk ends the run by what matters more than this file.
+            // If the disk is full, a more important write will fail the run.
             let _ = file.write_all(bytes);
         }
         Ok(bytes.len())

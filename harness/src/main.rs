@@ -1,4 +1,4 @@
-//! See [`harness`].
+//! The entry point of `shakedown`: parses the arguments, runs a command of [`harness`], and reports errors.
 
 use clap::Parser;
 use harness::{cli::Cli, exit, run::vagrant};
@@ -8,16 +8,16 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU8, Ordering};
 use text::shown;
 
-/// That of the program `strata`, because this one is a server as well: see there.
+/// The same allocator as in the `strata` program, because this program also runs as its server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    end_quietly_when_nobody_reads();
+    install_output_error_hook();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            // Printing can fail only when nobody reads.
+            // Printing fails only if the output is closed.
             let _ = error.print();
             return ExitCode::from(if error.use_stderr() {
                 exit::USAGE
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
 /// Maximum length of a line of an error message, which may quote input of any size.
 const MAX_ERROR_LINE_CHARS: usize = 4_000;
 
-/// Prints an error. If that fails, the exit code still tells what happened.
+/// Prints an error. If that fails, the exit code still reports the failure.
 fn report(message: &str) {
     let lines: Vec<_> = message
         .split('\n')
@@ -55,16 +55,16 @@ fn report(message: &str) {
     );
 }
 
-/// What a shell says of a program that SIGPIPE ended.
+/// The exit code that a shell reports for a program killed by SIGPIPE.
 const CLOSED_PIPE: u8 = 128 + 13;
 
 /// The exit code after printing has failed, or 0.
 static OUTPUT_FAILURE: AtomicU8 = AtomicU8::new(0);
 
-/// `shakedown list | head` is no mistake of anybody: printing to a pipe that was closed ends the program, as it ends
-/// others, and not with the message of a defect. Other write errors, such as a full disk, are failures of the harness. What the
-/// command had begun is undone on the way out.
-fn end_quietly_when_nobody_reads() {
+/// Installs a panic hook for failures of `println!`. A closed pipe, as in `shakedown list | head`, exits silently like
+/// other Unix programs. Other write errors, such as a full disk, are harness failures. The main thread still unwinds,
+/// so cleanup runs.
+fn install_output_error_hook() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>();
@@ -78,7 +78,7 @@ fn end_quietly_when_nobody_reads() {
             exit::HARNESS
         };
         OUTPUT_FAILURE.store(code, Ordering::Relaxed);
-        // Only the end of the main thread ends the program.
+        // A panic in another thread would not terminate the program.
         if std::thread::current().name() != Some("main") {
             std::process::exit(code.into());
         }

@@ -1,5 +1,5 @@
-//! What a person sees while a run goes on: on a terminal one line that changes, elsewhere a line now and
-//! then. All of it on standard error; standard output is for results.
+//! Shows progress during a run: a single updating line on a terminal, and periodic lines elsewhere. Progress goes to
+//! standard error, because standard output is for results.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use parking_lot::Mutex;
@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use text::shown;
 
-/// How often a line is written where there is no terminal.
+/// Interval between lines when standard error is not a terminal.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
-/// What the line is made of; the parts that do not apply are absent.
+/// The values shown in the progress line. Those that are `None` are omitted.
 #[derive(Clone, Debug, Default)]
 pub struct Now {
     pub elapsed: Option<Duration>,
@@ -40,7 +40,7 @@ struct Heartbeat {
 }
 
 impl Progress {
-    /// `quiet`: nothing at all.
+    /// Creates a display. With `quiet`, it shows nothing.
     pub fn new(quiet: bool) -> Self {
         let terminal = std::io::stderr().is_terminal()
             && std::env::var_os("TERM").is_none_or(|term| term != "dumb");
@@ -60,7 +60,7 @@ impl Progress {
         }
     }
 
-    /// A new phase of the run begins.
+    /// Announces the start of a phase.
     pub fn phase(&self, name: &str, what: &str) {
         let what = &*shown::word(what);
         let mut heartbeat = self.heartbeat.lock();
@@ -76,12 +76,12 @@ impl Progress {
         }
     }
 
-    /// The state of the phase has changed.
+    /// Updates the progress line from the current state.
     pub fn update(&self, now: &Now) {
         self.show(now.line());
     }
 
-    /// The same in any words.
+    /// Sets the progress line to arbitrary text.
     pub fn show(&self, line: String) {
         match &self.bar {
             Some(bar) => bar.set_message(line),
@@ -99,7 +99,7 @@ impl Progress {
         }
     }
 
-    /// A line that stays.
+    /// Prints a permanent line.
     pub fn note(&self, line: &str) {
         let line = &*shown::lines(line);
         match &self.bar {
@@ -109,7 +109,7 @@ impl Progress {
         }
     }
 
-    /// Takes the changing line away.
+    /// Clears the progress line.
     pub fn finish(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_names_what_is_broken_and_who_leads() {
+    fn the_line_shows_the_active_faults_and_the_leader() {
         let now = Now {
             elapsed: Some(Duration::from_secs(12)),
             total: Some(Duration::from_secs(60)),

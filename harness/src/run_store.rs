@@ -1,30 +1,29 @@
-//! What lies in the folder of all runs: one walk for everything that looks for something there, and what campaigns
-//! remove of their runs.
+//! Walks the runs directory, classifies its subdirectories, and removes server data from runs.
 
 use crate::exit::{At as _, Result};
 use results::hold::Hold;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Runs lie at most so deep: those of a suite have five folders above them.
-const DEPTH: usize = 8;
+/// Maximum depth of the walk. The runs of a suite have five directories above them.
+const MAX_DEPTH: usize = 8;
 
-/// What a folder holds, told by the files that are written first.
+/// The kind of a directory, identified by the files that are written first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contents {
     Run,
-    /// A night of a suite.
+    /// One run of a suite.
     Night,
     Sweep,
     Tuning,
-    /// Runs that were made in turns, and what their comparison says.
+    /// An A/B comparison and its runs.
     Comparison,
     Other,
 }
 
 impl Contents {
-    pub fn of(folder: &Path) -> Self {
-        let has = |name: &str| folder.join(name).exists();
+    pub fn of(directory: &Path) -> Self {
+        let has = |name: &str| directory.join(name).exists();
         match () {
             () if has("sweep.json") => Self::Sweep,
             () if has("tune.json") => Self::Tuning,
@@ -36,21 +35,21 @@ impl Contents {
     }
 }
 
-/// This folder and those below it, in the order of their paths, but none below a run. Links are not followed: `latest`
-/// would show a run twice. One that can't be read is an error, and the walk goes on.
+/// Iterates over `root` and its subdirectories in path order, without descending into runs. Symbolic links are not
+/// followed, because `latest` would yield a run twice. An unreadable directory yields an error, and the walk continues.
 pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>> {
     let mut waiting = vec![(root.to_owned(), 0)];
     std::iter::from_fn(move || {
         let (path, depth) = waiting.pop()?;
         let contents = Contents::of(&path);
-        // The first one may have a spec.yaml that is no run's.
-        if depth == 0 || (contents != Contents::Run && depth < DEPTH) {
-            let below = match folders_in(&path) {
+        // The root may contain a spec.yaml without being a run.
+        if depth == 0 || (contents != Contents::Run && depth < MAX_DEPTH) {
+            let below = match subdirectories(&path) {
                 Ok(below) => below,
                 Err(error) if depth == 0 => return Some(Err(error).usage_at(&path)),
                 Err(error) => return Some(Err(error).harness_at(&path)),
             };
-            // The servers' data of a tuning come and go.
+            // A tuning creates and deletes server data in `states` while it runs.
             let is_data = |path: &PathBuf| contents == Contents::Tuning && path.ends_with("states");
             waiting.extend(
                 below
@@ -64,11 +63,11 @@ pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>>
     })
 }
 
-fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+fn subdirectories(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        // The type is that of a link itself.
+        // `file_type` does not follow symbolic links.
         if entry.file_type()?.is_dir() {
             found.push(entry.path());
         }
@@ -77,24 +76,24 @@ fn folders_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Removes the servers' data from the folder of a run: that of hundreds would fill the disk. Their logs stay, and all else by
-/// which the run is judged and repeated.
+/// Removes the servers' data from a run directory, since hundreds of runs would fill the disk. The logs and everything
+/// needed to check and repeat the run are kept.
 pub fn remove_data(run: &Path) -> Result<()> {
     let nodes = run.join("nodes");
     if !nodes.is_dir() {
         return Ok(());
     }
-    for node in folders_in(&nodes).harness_at(&nodes)? {
-        for data in folders_in(&node).harness_at(&node)? {
+    for node in subdirectories(&nodes).harness_at(&nodes)? {
+        for data in subdirectories(&node).harness_at(&node)? {
             fs::remove_dir_all(&data).harness_at(&data)?;
         }
     }
     Ok(())
 }
 
-/// The same of runs below a folder that were killed or could not be made.
-pub fn remove_data_of_unfinished(folder: &Path) -> Result<()> {
-    for found in folders(folder) {
+/// Like [`remove_data`], for all runs under `folder` that were killed or failed to start.
+pub fn remove_data_of_unfinished(directory: &Path) -> Result<()> {
+    for found in folders(directory) {
         if let (run, Contents::Run) = found?
             && !run.join("results.json").exists()
             && let Some(_hold) = Hold::take(&run).harness_at(&run)?
@@ -111,20 +110,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_lies_below_a_run_or_behind_a_link_is_not_shown() {
+    fn the_walk_skips_links_and_the_contents_of_runs() {
         let root = tempfile::tempdir().unwrap();
-        for (folder, file) in [
+        for (directory, file) in [
             ("a/1/nodes/n1", "log"),
             ("a/1", "spec.yaml"),
             ("s/runs/b/2", "spec.yaml"),
             ("s", "sweep.json"),
         ] {
-            std::fs::create_dir_all(root.path().join(folder)).unwrap();
-            std::fs::write(root.path().join(folder).join(file), "").unwrap();
+            std::fs::create_dir_all(root.path().join(directory)).unwrap();
+            std::fs::write(root.path().join(directory).join(file), "").unwrap();
         }
         std::os::unix::fs::symlink("a/1", root.path().join("latest")).unwrap();
-        let found = folders(root.path()).map(|folder| {
-            let (path, contents) = folder.unwrap();
+        let found = folders(root.path()).map(|directory| {
+            let (path, contents) = directory.unwrap();
             let below = path.strip_prefix(root.path()).unwrap();
             (below.display().to_string(), contents)
         });

@@ -1,5 +1,5 @@
-//! A workload's clients in strata's simulation: the same generators, operations and checkers as in a run on real
-//! nodes, on simulated disks, networks and clocks, with the same bytes for the same seed.
+//! Runs a workload's clients in strata's simulation. The generators, operations and checkers are those of a real run,
+//! but disks, networks and clocks are simulated, so a seed always gives the same result.
 
 use checker::{Budget, Event, History, Op, Outcome, Phase, ProcessId, Reason, Validity, check_all};
 use cluster::api::{Answer, ApiError, KvOp, Request};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use systems::strata::operations::{Exchange, Failure, Turn};
 use workloads::{Context, Generator, Next, Workload};
 
-/// How long a server may take for a request, in simulated milliseconds.
+/// Request timeout, in simulated milliseconds.
 const TIMEOUT_MS: u64 = 1_500;
 /// Limits of each checker.
 const BUDGET: Budget = Budget {
@@ -36,18 +36,18 @@ pub struct Simulated {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Main,
-    /// What is open ends, before the finale begins, as in a run on real nodes.
-    Ending,
-    Finale,
+    /// Waiting for pending operations to complete before the final reads, as in a real run.
+    Draining,
+    FinalReads,
     Over,
 }
 
 struct Client {
-    /// Its thread is its place.
+    /// The current process. Its thread number is the client's index.
     process: ProcessId,
-    /// Asked last.
+    /// The server that received the last request.
     server: ServerId,
-    /// Not ended yet, with the request that is to be made next.
+    /// The pending operation, with the next request to send for it.
     open: Option<(Exchange, Option<KvOp>, Op)>,
 }
 
@@ -57,7 +57,7 @@ struct Waiting {
 }
 
 impl Simulated {
-    /// As many clients as threads.
+    /// Creates one client per thread.
     pub fn new(workload: Box<dyn Workload>, seed: u64, threads: u64) -> Self {
         let client = |number: u64| Client {
             process: ProcessId(number),
@@ -89,14 +89,14 @@ impl Simulated {
         self.events.push(event);
     }
 
-    /// Takes up a new operation of a free client.
+    /// Starts the next operation of an idle client.
     fn begin(&mut self, client: usize, now_ms: u64) {
-        if self.stage == Stage::Ending {
+        if self.stage == Stage::Draining {
             if !self.nothing_is_open() {
                 return;
             }
             self.generator = self.workload.finale(self.seed);
-            self.stage = Stage::Finale;
+            self.stage = Stage::FinalReads;
         }
         let process = self.clients[client].process;
         let next = self.generator.next(&Context {
@@ -118,7 +118,7 @@ impl Simulated {
                 }
             }
             Next::Pending { .. } => {}
-            Next::Done if self.stage == Stage::Finale => self.stage = Stage::Over,
+            Next::Done if self.stage == Stage::FinalReads => self.stage = Stage::Over,
             Next::Done => {}
         }
     }
@@ -186,14 +186,15 @@ impl Load for Simulated {
         let Some((mut exchange, _, op)) = self.clients[client].open.take() else {
             return;
         };
-        let answer = result.map_err(|error| {
+        let response = result.map_err(|error| {
             let reason = Reason::new(error.code);
-            match error.definite {
-                true => Failure::Definite(reason),
-                false => Failure::Indefinite(reason),
+            if error.definite {
+                Failure::Definite(reason)
+            } else {
+                Failure::Indefinite(reason)
             }
         });
-        match exchange.answered(answer) {
+        match exchange.answered(response) {
             Turn::Ask(next) => self.clients[client].open = Some((exchange, Some(next), op)),
             Turn::End(outcome) => self.end(client, now_ms, outcome, op),
         }
@@ -217,7 +218,7 @@ impl Load for Simulated {
     }
 
     fn wind_up(&mut self) {
-        self.stage = Stage::Ending;
+        self.stage = Stage::Draining;
     }
 
     fn is_done(&self) -> bool {
@@ -249,7 +250,7 @@ mod tests {
     use super::*;
     use cluster::sim::{Options, Report, run_with};
 
-    fn play(workload: &str, seed: u64) -> Report {
+    fn simulate(workload: &str, seed: u64) -> Report {
         let workload = workloads::by_name(workload).unwrap();
         let options = Options::of(seed);
         let load = Simulated::new(workload, seed, options.clients);
@@ -257,15 +258,15 @@ mod tests {
     }
 
     #[test]
-    fn every_workload_holds_in_the_simulation_and_repeats_itself() {
+    fn every_workload_is_valid_and_deterministic_in_the_simulation() {
         // Strata has no subscriptions.
         let served = workloads::ALL.iter().filter(|known| known.name != "watch");
         for (number, known) in served.enumerate() {
             let seed = number as u64;
-            let report = play(known.name, seed);
+            let report = simulate(known.name, seed);
             assert_eq!(report.violation, None, "{} --seed {seed}", known.name);
             assert!(report.acknowledged > 50, "{}: {report:?}", known.name);
-            assert_eq!(report, play(known.name, seed), "{}", known.name);
+            assert_eq!(report, simulate(known.name, seed), "{}", known.name);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! The settings of a run: a YAML spec, changed by flags.
+//! The settings of a run, read from a YAML spec and overridden by flags.
 //!
-//! What is resolved here is stored as `spec.yaml` in the run folder, so that a run can be repeated and
-//! a report can say what was tested.
+//! The resolved spec is stored as `spec.yaml` in the run directory, so that the run can be repeated and its report can
+//! state what was tested.
 
 use crate::exit::{At as _, Failure, Result};
 use nemesis::PlannedFault;
@@ -14,20 +14,20 @@ use text::yaml::Document;
 
 pub mod files;
 pub mod load;
-mod of_system;
 pub(crate) mod paths;
 pub mod repeat;
 mod scalars;
 pub mod stored;
+mod system_defaults;
 pub(crate) mod written;
 
-/// Reads the text of a file of settings; an error names the file.
+/// Reads a configuration file. An error names the file.
 pub(crate) fn settings(path: &Path) -> Result<String> {
     text::input::settings(path).usage_at(path)
 }
 
-/// An error about a field of the spec file at `path`, with the place of the field that its text names.
-pub(crate) fn placed(path: &Path, problem: &str) -> Failure {
+/// Returns a usage error for `problem`, with the location in the spec file of the field that it names.
+pub(crate) fn with_location(path: &Path, problem: &str) -> Failure {
     let origin = path.display().to_string();
     let quoted = problem.split('`').skip(1).step_by(2);
     let fields: Vec<String> = problem
@@ -38,18 +38,18 @@ pub(crate) fn placed(path: &Path, problem: &str) -> Failure {
         .chain(quoted.map(|name| format!("settings.{name}")))
         .collect();
     let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
-    let placed = settings(path).and_then(|text| {
+    let with_location = settings(path).and_then(|text| {
         let document = Document::new(&text, &origin).map_err(Failure::usage)?;
         Ok(document.refuse(&fields, problem))
     });
-    placed.map_or_else(|failure| failure, Failure::usage)
+    with_location.map_or_else(|failure| failure, Failure::usage)
 }
 
 /// All settings of a run. Absent fields take the default of `shakedown test`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "written::WrittenSpec", into = "written::WrittenSpec")]
 pub struct Spec {
-    /// Names the folder below `runs/`.
+    /// Name of the test, and of its directory under `runs/`.
     pub name: String,
     pub system: String,
     /// Settings of the system, as documented by `shakedown list`. This also holds [`Spec::filesystem`], which
@@ -57,70 +57,70 @@ pub struct Spec {
     pub settings: BTreeMap<String, Setting>,
     /// `auto`, `netns`, `loopback`, `ssh` or `vagrant`.
     pub env: String,
-    /// The file that lists the machines of `ssh`; for `vagrant` the folder with the Vagrantfile.
+    /// For `ssh`, the file that lists the machines; for `vagrant`, the directory of the Vagrantfile.
     pub inventory: Option<PathBuf>,
     pub nodes: usize,
     pub workloads: Vec<String>,
     /// Bytes that are written before the run, under keys that no workload uses.
     pub prefill: Size,
-    /// Writes over the keys of the prefill, after it: the state has a history then.
+    /// Number of writes that overwrite prefilled keys after the prefill, so that the state has old versions.
     pub overwrites: Option<u64>,
-    /// Do the upkeep that the system names, before and during the load. Unless given, only a tuning does.
+    /// Whether to run the system's maintenance tasks before and during the load. By default, only a tuning runs them.
     pub upkeep: Option<bool>,
-    /// Bulk writes while the load goes on, besides those that are judged.
+    /// Unchecked bulk writes during the load.
     pub background: Option<Background>,
-    /// The release that the fault `upgrade` changes to: a folder with the server program.
+    /// The directory with the server program that the fault `upgrade` upgrades to.
     pub upgrade_to: Option<PathBuf>,
-    /// Servers don't go back to the old release.
+    /// Whether to skip the rollback to the old release.
     pub upgrade_once: bool,
-    /// Kinds of fault; empty: nothing is broken.
+    /// Kinds of fault to inject. If empty, no faults are injected.
     pub nemesis: Vec<String>,
-    /// How many of the faults that the seed draws are in force at a time, at the most; unless given, one.
+    /// Maximum number of random faults that are active at the same time. The default is one.
     pub overlap: Option<usize>,
-    /// Faults at their times, as `--plan --json` prints them: instead of those that the seed would choose
-    /// from `nemesis`.
+    /// An explicit list of timed faults, in the format of `--plan --json`. It replaces the random faults from
+    /// `nemesis`.
     pub schedule: Vec<PlannedFault>,
-    /// The faults that the seed chooses, and the pauses between them, last so many times as long.
+    /// Scale factor for the durations of random faults and the pauses between them.
     pub stretch: Option<u32>,
     /// Length of the main phase.
     pub time: Span,
-    /// Operations per second that the history clients aim at, together.
+    /// Target rate of all clients together, in operations per second.
     pub rate: u64,
-    /// Number of history clients.
+    /// Number of clients whose operations are recorded in the history.
     pub clients: usize,
-    /// Rate and share of reads of single servers; the first rule that applies to a server holds.
+    /// Rates and read percentages for individual servers. The first rule that matches a server applies.
     pub load: Vec<load::LoadRule>,
-    /// Limit of one operation.
+    /// Timeout of each operation.
     pub deadline: Span,
-    /// Between two probes of the same kind of connection.
+    /// Interval between two probes on the same kind of connection.
     pub probe_every: Span,
-    /// Between two questions to each server for its status.
+    /// Interval between status requests to each server.
     pub status_every: Span,
     /// Time without faults before the final reads.
     pub quiet: Span,
-    /// Ask each server for its own copy in the end, where the system allows it.
+    /// Whether to compare the servers' local copies, if the system can read them.
     pub compare_replicas: bool,
-    /// Limits of each checker.
+    /// Time limit of each checker. `check_memory` is its memory limit.
     pub check_time: Span,
     pub check_memory: Size,
-    /// End the load at the first violation that is found while it goes on.
+    /// Whether to stop the load as soon as a violation is detected.
     pub fail_fast: bool,
-    /// Fewer completed operations than this: the run is unknown.
+    /// Minimum number of successful operations. With fewer, the verdict is unknown.
     pub min_ops: u64,
     pub seed: Option<u64>,
 }
 
-/// Writes that fill the log and change the state, so that there is something to checkpoint and to recover. They
-/// are neither recorded nor judged.
+/// Writes that fill the log and change the state, so that there is something to checkpoint and to recover. They are
+/// neither recorded nor checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Background {
-    /// Writes per second that are aimed at, together.
+    /// Target rate of all writers together, in writes per second.
     pub rate: u64,
     pub clients: usize,
-    /// Bytes of a value.
+    /// Size of each value.
     pub value: Size,
-    /// Number of different keys; 0: as many as the prefill wrote, at least 1,000.
+    /// Number of distinct keys. 0 means as many as the prefill wrote, and at least 1,000.
     pub keys: u64,
 }
 
@@ -205,7 +205,7 @@ impl Spec {
         let document = Document::new(text, origin).map_err(Failure::usage)?;
         match document.read::<serde_yaml::Value>() {
             Ok(serde_yaml::Value::Null) => Ok(Self::default()),
-            // The spec.yaml of a run folder repeats that run.
+            // The `spec.yaml` of a run directory has the spec nested under `spec`.
             Ok(value) if value.get("spec").is_some() => {
                 Ok(stored::Stored::parse(text, origin)?.spec)
             }
@@ -213,7 +213,7 @@ impl Spec {
         }
     }
 
-    /// Whether a test has a field of this name; other names are settings of its system.
+    /// Returns whether a spec has a field of this name. Other names are settings of the system.
     pub fn has_field(name: &str) -> bool {
         let field = BTreeMap::from([(name, serde_yaml::Value::Null)]);
         let read = serde_yaml::to_value(field).and_then(serde_yaml::from_value::<Self>);
@@ -270,7 +270,7 @@ impl Spec {
         check_name(&self.name)
     }
 
-    /// What each checker may take.
+    /// Returns the time and memory budget of each checker.
     pub fn check_budget(&self) -> checker::Budget {
         checker::Budget {
             time: self.check_time.0,
@@ -278,7 +278,7 @@ impl Spec {
         }
     }
 
-    /// The settings for the system's adapter.
+    /// Returns the settings for the system's adapter.
     pub fn system_settings(&self) -> BTreeMap<String, String> {
         self.settings
             .iter()
@@ -299,7 +299,7 @@ impl Background {
     }
 }
 
-/// Names of tests and suites become folders.
+/// Checks that the name of a test or suite can be used as a directory name.
 pub(crate) fn check_name(name: &str) -> Result<()> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let problem = match name {
@@ -312,12 +312,12 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
     Err(Failure::usage(format!("name: {name:?} {problem}")))
 }
 
-/// Checks values against their bounds, both of them allowed; an error names the field.
+/// Checks each `(field, value, min, max)` against its inclusive bounds. An error names the field.
 pub(crate) fn within(bounds: &[(&str, u64, u64, u64)]) -> Result<()> {
-    for (field, value, low, high) in bounds {
-        if !(low..=high).contains(&value) {
+    for (field, value, min, max) in bounds {
+        if !(min..=max).contains(&value) {
             return Err(Failure::usage(format!(
-                "{field}: {value} is outside {low} to {high}"
+                "{field}: {value} is outside {min} to {max}"
             )));
         }
     }
@@ -325,7 +325,7 @@ pub(crate) fn within(bounds: &[(&str, u64, u64, u64)]) -> Result<()> {
 }
 
 impl Span {
-    /// For estimates, of which less than a second says nothing.
+    /// Rounds down to whole seconds, for estimates.
     pub fn whole_seconds(time: Duration) -> Self {
         Self(Duration::from_secs(time.as_secs()))
     }
@@ -344,7 +344,7 @@ impl std::str::FromStr for Span {
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
         humantime::parse_duration(text).map(Span).map_err(|_| {
-            format!("{text:?} is no duration; write it with its unit, for example 30s or 50ms")
+            format!("{text:?} is not a duration; write it with its unit, for example 30s or 50ms")
         })
     }
 }
@@ -354,7 +354,7 @@ impl std::str::FromStr for Size {
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
         text::units::size(text).map(Size).ok_or_else(|| {
-            format!("{text:?} is no size; write it with its unit, for example 64MiB")
+            format!("{text:?} is not a size; write it with its unit, for example 64MiB")
         })
     }
 }
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_field_is_named_with_its_place() {
+    fn an_unknown_field_is_reported_with_its_location() {
         let error = Spec::parse("nodes: 3\nnemisis: [kill]\n", "my.yaml").unwrap_err();
         assert_eq!(error.code(), crate::exit::USAGE);
         let text = error.to_string();
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_text_are_settings_alike() {
+    fn settings_may_be_numbers_or_strings() {
         let spec = Spec::parse(
             "settings: {checkpoint.every: 1000, sync: always}",
             "my.yaml",

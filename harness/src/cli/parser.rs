@@ -3,8 +3,9 @@
 //! [`Test`](crate::commands::test::Test) cannot get new fields without breaking struct literals. Its `--filesystem` is
 //! therefore stored as an assignment to the setting in which a spec keeps that field.
 
-use super::{Cli, Command};
+use super::{Cli, Command, help};
 use crate::exit;
+use crate::flags::heading;
 use crate::spec::written::FILESYSTEM;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
@@ -16,8 +17,9 @@ const FILESYSTEM_FLAG: &str = "filesystem";
 #[command(
     name = "shakedown",
     version,
-    about = "Breaks a replicated store, judges what its clients saw, measures how it came back",
-    after_long_help = exit::HELP,
+    about = "Injects faults into a replicated store, checks what its clients saw, and measures its recovery",
+    after_help = help::OVERVIEW,
+    after_long_help = help::after(exit::HELP, help::OVERVIEW),
     max_term_width = 100,
     subcommand_required = true,
     arg_required_else_help = true
@@ -32,10 +34,11 @@ pub(super) fn filesystem_flag() -> Arg {
     Arg::new(FILESYSTEM_FLAG)
         .long(FILESYSTEM_FLAG)
         .value_name("LEVEL")
+        .help_heading(heading::FAULTS)
         .value_parser(PossibleValuesParser::new(
             Filesystem::ALL.iter().map(|level| level.name()),
         ))
-        .help("Let a power loss undo creates, renames and unlinks: as ext4 and xfs can, or all that no directory sync has protected")
+        .help("Let a power loss undo creates, renames and unlinks: `ordered` as ext4 and xfs can, `posix` all that no directory sync has made durable")
 }
 
 impl Cli {
@@ -76,11 +79,11 @@ impl Args for Cli {
 
 impl CommandFactory for Cli {
     fn command() -> clap::Command {
-        Derived::command()
+        help::group_commands(Derived::command())
     }
 
     fn command_for_update() -> clap::Command {
-        Derived::command_for_update()
+        help::group_commands(Derived::command_for_update())
     }
 }
 

@@ -1,4 +1,4 @@
-//! `shakedown analyze`: the judging of a run, done again from its folder.
+//! `shakedown analyze`: checks and measures a recorded run again.
 
 use crate::exit::{Result, code_of};
 use crate::flags::{CheckLimits, Output, Pages, RunsFolder};
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct Analyze {
-    /// Run folder; default: the newest run
+    /// Run directory; default: the newest run
     pub run: Option<PathBuf>,
     #[command(flatten)]
     pub limits: CheckLimits,
@@ -23,7 +23,7 @@ pub struct Analyze {
 }
 
 pub fn run(args: &Analyze) -> Result<u8> {
-    let folder = super::folder(&args.run, &args.store.runs)?;
+    let folder = super::open_run(&args.run, &args.store.runs)?;
     let stored = Stored::read(&folder)?;
     let mut spec = stored.spec;
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
@@ -31,6 +31,6 @@ pub fn run(args: &Analyze) -> Result<u8> {
     let progress = Progress::new(args.output.quiet);
     let judged = judge::judge(folder, &spec, &progress)?;
     progress.finish();
-    super::tell_run(&judged, args.output, &args.pages)?;
+    super::print_run_result(&judged, args.output, &args.pages)?;
     Ok(code_of(judged.results.valid))
 }

@@ -1,4 +1,4 @@
-//! `shakedown bisect`.
+//! `shakedown bisect`: finds the first version of a store that fails a test.
 
 use crate::campaigns::bisect::belief::Belief;
 use crate::campaigns::bisect::{Bisection, Trial, versions};
@@ -18,35 +18,36 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-pub const HELP: &str = "The same command goes on after an interruption.
+pub const HELP: &str = "After an interruption, repeat the command to resume.
 
 Exit codes:
   0    the first bad version was found
-  2    it was not: none failed, the good one failed, versions were skipped, or the time was up
+  2    not found: no version failed, the good one failed, versions were skipped, or time ran out
   254  bad usage
   255  the harness itself failed";
 
 #[derive(Debug, Args)]
 pub struct Bisect {
-    /// GOOD, any between, and BAD: programs, or with --build releases or commits. Two commits stand for all between them
+    /// Versions from good to bad: programs, or releases or commits with --build. Two commits select the range between
+    /// them
     #[arg(value_name = "VERSION", num_args = 2.., required = true)]
     pub versions: Vec<String>,
-    /// The test: a spec, or the folder of a run that failed; default: that of `shakedown test`
+    /// A spec, or the directory of a failed run; default: the default spec of `shakedown test`
     #[arg(long, value_name = "PATH")]
     pub test: Option<PathBuf>,
     /// Shell command that builds $SHAKEDOWN_VERSION into the file $SHAKEDOWN_PROGRAM; for a commit it runs in a clone
     #[arg(long, value_name = "COMMAND")]
     pub build: Option<String>,
-    /// How often a bad version fails, as 1/5, 0.2 or 20%; in doubt, say less
+    /// How often a bad version fails, as 1/5, 0.2 or 20%; if in doubt, give a lower value
     #[arg(long, value_name = "SHARE", default_value = "1/5", value_parser = |text: &str| share(text, 0.01, 1.0))]
     pub fails: f64,
-    /// How sure the answer is to be
+    /// Required confidence in the result
     #[arg(long, value_name = "SHARE", default_value = "99%", value_parser = |text: &str| share(text, 0.6, 0.999_999))]
     pub confidence: f64,
-    /// Begin no run that would not end within this time
+    /// Time budget; no run is started that would exceed it
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
-    /// Print how many runs it takes, and end
+    /// Print the expected number of runs and exit
     #[arg(long)]
     pub plan: bool,
     #[command(flatten)]
@@ -57,7 +58,7 @@ pub struct Bisect {
     pub output: Output,
 }
 
-fn share(text: &str, least: f64, most: f64) -> std::result::Result<f64, String> {
+fn share(text: &str, min: f64, max: f64) -> std::result::Result<f64, String> {
     let parts = text
         .strip_suffix('%')
         .map(|part| (part, "100"))
@@ -68,9 +69,9 @@ fn share(text: &str, least: f64, most: f64) -> std::result::Result<f64, String> 
         .zip(number(whole))
         .map(|(part, whole)| part / whole);
     share
-        .filter(|share| (least..=most).contains(share))
+        .filter(|share| (min..=max).contains(share))
         .ok_or_else(|| {
-            format!("expected a share from {least} to {most}, written as 4/5, 0.8 or 80%")
+            format!("expected a fraction from {min} to {max}, written as 4/5, 0.8 or 80%")
         })
 }
 
@@ -90,36 +91,36 @@ pub fn run(args: &Bisect) -> Result<u8> {
         )?)?;
     }
     let mut belief = Belief::new(versions.len(), args.fails, args.confidence);
-    let ((usual, most), each) = (belief.forecast(), expected_time(&spec));
+    let ((usual, max), each) = (belief.forecast(), expected_time(&spec));
     let forecast = format!(
-        "{} versions; if a bad one fails {:.0} % of its runs, an answer that is {} sure takes about {usual} runs ({}), \
-         and in 19 of 20 cases at most {most} ({}){}",
+        "{} versions; if a bad one fails {:.0} % of its runs, reaching {} confidence takes about {usual} runs ({}), \
+         and in 19 of 20 cases at most {max} ({}){}",
         versions.len(),
         args.fails * 100.0,
         percent(args.confidence),
         rough(each * usual as u32),
-        rough(each * most as u32),
+        rough(each * max as u32),
         if args.build.is_some() {
-            ", besides the builds"
+            ", plus the builds"
         } else {
             ""
         }
     );
     if args.plan {
         let names: Vec<&String> = versions.iter().map(|version| &version.name).collect();
-        let plan = json!({"versions": names, "runs": usual, "runs_most": most, "run_s": each.as_secs(), "confidence": args.confidence});
+        let plan = json!({"versions": names, "runs": usual, "runs_most": max, "run_s": each.as_secs(), "confidence": args.confidence});
         args.output.print(&plan, || println!("{forecast}"))?;
         return Ok(exit::VALID);
     }
-    // The same question has the same folder.
+    // The same arguments give the same directory, so that the bisection can be resumed.
     let ids: Vec<&String> = versions.iter().map(|version| &version.id).collect();
-    let question = workloads::seed::derive(0, &json!([ids, args.build, spec, checks]).to_string());
+    let hash = workloads::seed::derive(0, &json!([ids, args.build, spec, checks]).to_string());
     let bisection = Bisection {
-        folder: args.store.runs.join("bisect").join(format!(
-            "{}-{:08x}",
-            spec.name,
-            question >> 32
-        )),
+        folder: args
+            .store
+            .runs
+            .join("bisect")
+            .join(format!("{}-{:08x}", spec.name, hash >> 32)),
         versions,
         build: args.build.clone(),
         spec: file,
@@ -130,38 +131,43 @@ pub fn run(args: &Bisect) -> Result<u8> {
     progress.note(&forecast);
     let trials = session::runtime()?.block_on(bisection.run(&mut belief, &progress));
     progress.finish();
-    tell(args, &bisection, &belief, &trials?)
+    print_result(args, &bisection, &belief, &trials?)
 }
 
-/// Its file, and the checks whose violation is looked for.
+/// Returns the spec file of the test, and the checks whose violation counts as a failure.
 fn test(args: &Bisect) -> Result<(Option<PathBuf>, BTreeSet<String>)> {
     let Some(run) = args.test.as_ref().filter(|path| path.is_dir()) else {
         return Ok((args.test.clone(), BTreeSet::new()));
     };
     let folder = Folder::open(run).map_err(Failure::usage)?;
     let checks = invalid_checks(&folder.read_results().map_err(Failure::usage)?);
-    match checks.is_empty() {
-        true => Err("no check proved a violation, so there is nothing to look for").usage_at(run),
-        false => Ok((Some(folder.spec()), checks)),
+    if checks.is_empty() {
+        Err("no check proved a violation, so there is nothing to look for").usage_at(run)
+    } else {
+        Ok((Some(folder.spec()), checks))
     }
 }
 
-/// The first bad version, if it is known, and the answer in a sentence.
-fn answer<'a>(bisection: &'a Bisection, belief: &Belief, runs: usize) -> (Option<&'a str>, String) {
+/// Returns the first bad version, if it is known, and a sentence that states the result.
+fn conclusion<'a>(
+    bisection: &'a Bisection,
+    belief: &Belief,
+    runs: usize,
+) -> (Option<&'a str>, String) {
     let name = |at: usize| bisection.versions[at].name.as_str();
     let (suspect, failed, all) = (
         belief.first_suspect(),
         belief.first_failed(),
         belief.versions.len(),
     );
-    let sure = format!("{} sure", percent(belief.certainty()));
+    let sure = format!("{} confidence", percent(belief.certainty()));
     let sentence = match (belief.next().is_some(), failed == all) {
         _ if runs == 0 && belief.versions.iter().any(|one| one.skipped.is_some()) => {
             "no version could be tested".to_owned()
         }
-        (true, true) => "no version has failed yet; the same command goes on".to_owned(),
+        (true, true) => "no version has failed yet; repeat the command to continue".to_owned(),
         (true, false) => format!(
-            "{} is the first that has failed so far ({sure}); the same command goes on",
+            "{} is the first that has failed so far ({sure}); repeat the command to continue",
             name(failed)
         ),
         (false, true) if suspect < all => format!(
@@ -169,10 +175,10 @@ fn answer<'a>(bisection: &'a Bisection, belief: &Belief, runs: usize) -> (Option
             name(suspect)
         ),
         (false, true) => format!(
-            "no version failed, not even {}; if it fails less often, say so with --fails",
+            "no version failed, not even {}; if it fails less often, lower --fails",
             name(all - 1)
         ),
-        _ if failed == 0 => format!("{} fails too; begin with an older version", name(0)),
+        _ if failed == 0 => format!("{} fails too; start from an older version", name(0)),
         _ if suspect < failed => format!(
             "the first bad version is one from {} to {} ({sure}); only the last of these could be tested",
             name(suspect),
@@ -188,8 +194,13 @@ fn answer<'a>(bisection: &'a Bisection, belief: &Belief, runs: usize) -> (Option
     (None, sentence)
 }
 
-fn tell(args: &Bisect, bisection: &Bisection, belief: &Belief, trials: &[Trial]) -> Result<u8> {
-    let (found, sentence) = answer(bisection, belief, trials.len());
+fn print_result(
+    args: &Bisect,
+    bisection: &Bisection,
+    belief: &Belief,
+    trials: &[Trial],
+) -> Result<u8> {
+    let (found, sentence) = conclusion(bisection, belief, trials.len());
     let proof = trials
         .iter()
         .find(|trial| trial.failed && trial.version == belief.first_failed());
@@ -211,9 +222,9 @@ fn tell(args: &Bisect, bisection: &Bisection, belief: &Belief, trials: &[Trial])
         Some(_) => (Tone::Good, "found", exit::VALID),
         None => (Tone::Doubt, "unknown", exit::UNKNOWN),
     };
-    let said = Document {
+    let report_document = Document {
         title: "bisection".into(),
-        heading: "Which change?".into(),
+        heading: "First bad version".into(),
         verdict: Some((tone, word.into())),
         said: vec![sentence.as_str().into()],
         facts: Facts::default()
@@ -226,7 +237,7 @@ fn tell(args: &Bisect, bisection: &Bisection, belief: &Belief, trials: &[Trial])
                 ),
             )
             .with_any("violation", proof.map(|trial| &trial.reason))
-            .with("folder", code(bisection.folder.display())),
+            .with("directory", code(bisection.folder.display())),
         sections: vec![Section::new("versions", "Versions that were tried").say(rows)],
         ..Document::default()
     };
@@ -237,6 +248,11 @@ fn tell(args: &Bisect, bisection: &Bisection, belief: &Belief, trials: &[Trial])
         "versions": Vec::from_iter(versions), "runs": trials, "folder": bisection.folder,
     });
     let report = proof.map(|trial| trial.run.join("report.html"));
-    super::tell(&said, &value, (args.output, &args.pages), report.as_deref())?;
+    super::print_result(
+        &report_document,
+        &value,
+        (args.output, &args.pages),
+        report.as_deref(),
+    )?;
     Ok(exit)
 }

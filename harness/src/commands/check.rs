@@ -1,8 +1,8 @@
-//! `shakedown check`: judge a history file, whoever wrote it.
+//! `shakedown check`: checks a history file in any supported format.
 
 use super::history_file;
 use crate::exit::{At as _, Failure, Result, code_of};
-use crate::flags::{CheckLimits, Input, Output};
+use crate::flags::{CheckLimits, Input, Output, heading};
 use crate::run::{judge, watched};
 use crate::spec::Size;
 use checker::formats::{self, Judged, Reading};
@@ -17,31 +17,30 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use text::shown;
 
-/// Judging may take so much memory beside a history that fills the limit by itself: a share of the limit, and
-/// at all.
+/// If the history alone fills the memory limit, checking may still use 1/`MEMORY_SHARE` of the limit, and at least
+/// `MEMORY_MIN` bytes.
 const MEMORY_SHARE: u64 = 4;
 const MEMORY_MIN: u64 = 16 << 20;
 
 /// Maximum length of a model in the summary: its argument may be a value of any size.
 const MAX_MODEL_CHARS: usize = 200;
 
-/// How far a stream has come.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+/// Interval between progress messages with `--stream`.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub struct Check {
-    /// History file, compressed by zstd or not; `-` for standard input
+    /// History file, optionally compressed with zstd; `-` for standard input
     pub history: PathBuf,
-    /// Model to judge by, or several joined by `+`; default: what the file's header names
-    #[arg(long)]
+    /// Model to check against, or several joined by `+`; default: the model in the file's header
+    #[arg(long, help_heading = heading::CHECKING)]
     pub model: Option<String>,
-    /// Write a page that shows why the history is invalid: the few operations that are wrong by
-    /// themselves, as a picture and in words
-    #[arg(long, value_name = "HTML")]
+    /// Write a page that explains the violation with a minimal set of operations and a diagram
+    #[arg(long, value_name = "HTML", help_heading = heading::OUTPUT)]
     pub explain: Option<PathBuf>,
-    /// Judge events as they come and forget them: for endless input, and files larger than the memory. Ends at the first
-    /// violation, and has no time limit unless one is given
-    #[arg(long, conflicts_with = "explain")]
+    /// Check events as they arrive and then discard them, for endless input or files larger than memory. Stops at the
+    /// first violation, and has no time limit by default
+    #[arg(long, conflicts_with = "explain", help_heading = heading::CHECKING)]
     pub stream: bool,
     #[command(flatten)]
     pub input: Input,
@@ -68,9 +67,11 @@ pub fn run(args: &Check) -> Result<u8> {
     let began = Instant::now();
     let options = history_file::options(&args.input, None);
     let direct = match &args.model {
-        _ if args.stream => Some(stream(args, budget, &|said| progress.phase("judge", said))?),
+        _ if args.stream => Some(stream(args, budget, &|message| {
+            progress.phase("check", message)
+        })?),
         Some(model) if args.explain.is_none() && args.history.as_os_str() != "-" => {
-            // Huge pages would double the memory of a small table. Where this is refused, that is all.
+            // Huge pages would double the memory of a small table. If the call fails, only memory is wasted.
             let _ = set_thp_disable(true);
             let judged = formats::check_sessions(&args.history, options, model, budget);
             let _ = set_thp_disable(false);
@@ -80,7 +81,7 @@ pub fn run(args: &Check) -> Result<u8> {
     };
     let (judged, cut, took) = match direct {
         Some(judged) => (judged, false, began.elapsed()),
-        None => whole(args, budget, &|said| progress.phase("judge", said))?,
+        None => check_in_memory(args, budget, &|message| progress.phase("check", message))?,
     };
     let Judged {
         model,
@@ -91,18 +92,19 @@ pub fn run(args: &Check) -> Result<u8> {
         mut verdicts,
     } = judged;
     verdicts.values_mut().for_each(Verdict::shorten);
-    let lacking = match () {
+    let incomplete = match () {
         () if events == 0 => Some("the history has no operations: nothing was tested".to_owned()),
         () if cut => Some(format!(
-            "only the first {} of text were read: as much as --check-memory allows; judged up to there (--stream reads on)",
+            "only the first {} of text were read and checked; raise --check-memory, or use --stream",
             Size(budget.memory as u64)
         )),
-        () if truncated => {
-            Some("the history ends in the middle of an event; judged up to there".to_owned())
-        }
+        () if truncated => Some(
+            "the history ends in the middle of an event; the events before it were checked"
+                .to_owned(),
+        ),
         () => None,
     };
-    verdicts.extend(lacking.map(|why| ("history".to_owned(), Verdict::unknown(why))));
+    verdicts.extend(incomplete.map(|why| ("history".to_owned(), Verdict::unknown(why))));
     if let Some(path) = &args.explain {
         explain(path, args, &model, events, &verdicts)?;
     }
@@ -127,23 +129,24 @@ pub fn run(args: &Check) -> Result<u8> {
     Ok(code_of(worst))
 }
 
-fn stream(args: &Check, budget: Budget, tell: &dyn Fn(&str)) -> Result<Judged> {
+fn stream(args: &Check, budget: Budget, report_progress: &dyn Fn(&str)) -> Result<Judged> {
     let path = &args.history;
-    let (input, file): (Box<dyn BufRead + Send>, _) = match path.as_os_str() == "-" {
-        true => (
+    let (input, file): (Box<dyn BufRead + Send>, _) = if path.as_os_str() == "-" {
+        (
             Box::new(BufReader::with_capacity(64 << 10, std::io::stdin())),
             "standard input".to_owned(),
-        ),
-        false => (
+        )
+    } else {
+        (
             Box::new(text::input::open(path).usage_at(path)?),
             path.display().to_string(),
-        ),
+        )
     };
-    let mut told = Instant::now();
+    let mut last_report = Instant::now();
     let progress = |events| {
-        if told.elapsed() > TELL_EVERY {
-            told = Instant::now();
-            tell(&format!("{events} events so far"));
+        if last_report.elapsed() > PROGRESS_INTERVAL {
+            last_report = Instant::now();
+            report_progress(&format!("{events} events so far"));
         }
     };
     let options = history_file::options(&args.input, None);
@@ -158,8 +161,13 @@ fn stream(args: &Check, budget: Budget, tell: &dyn Fn(&str)) -> Result<Judged> {
     .map_err(Failure::usage)
 }
 
-/// Reads the history and judges it. Tells whether it was too long to be read to its end, and how long judging took.
-fn whole(args: &Check, budget: Budget, tell: &dyn Fn(&str)) -> Result<(Judged, bool, Duration)> {
+/// Loads the history into memory and checks it. Also returns whether the memory limit truncated it, and the checking
+/// time.
+fn check_in_memory(
+    args: &Check,
+    budget: Budget,
+    report_progress: &dyn Fn(&str),
+) -> Result<(Judged, bool, Duration)> {
     let Reading {
         history,
         format,
@@ -176,7 +184,7 @@ fn whole(args: &Check, budget: Budget, tell: &dyn Fn(&str)) -> Result<(Judged, b
         (None, Some(header)) => header.model.clone(),
         (None, None) if history == History::default() => {
             return Err(Failure::usage(format!(
-                "{}: there is no event in it",
+                "{}: the history has no events",
                 args.history.display()
             )));
         }
@@ -193,37 +201,37 @@ fn whole(args: &Check, budget: Budget, tell: &dyn Fn(&str)) -> Result<(Judged, b
         }
     };
     let checkers = checker::checkers_for(&model).map_err(Failure::usage)?;
-    tell(&format!("{} events, model {model}", history.events.len()));
+    report_progress(&format!("{} events, model {model}", history.events.len()));
     let began = Instant::now();
-    let judging = Judging {
+    let job = CheckJob {
         history: Arc::new(history),
         checkers,
         budget,
         explains: args.explain.is_some(),
     };
-    let history = Arc::clone(&judging.history);
+    let history = Arc::clone(&job.history);
     let judged = Judged {
         model,
         format,
         events: history.events.len(),
         truncated: history.truncated,
         notes,
-        verdicts: judging.verdicts()?,
+        verdicts: job.verdicts()?,
     };
     Ok((judged, cut, began.elapsed()))
 }
 
-/// A history with those who judge it.
-struct Judging {
+/// A history and the checkers to run on it.
+struct CheckJob {
     history: Arc<History>,
     checkers: Vec<Box<dyn Checker>>,
-    /// Of each checker; the explanation of what it finds is part of it.
+    /// The budget of each checker, including the explanation of its findings.
     budget: Budget,
     explains: bool,
 }
 
-impl Judging {
-    /// The verdicts, explained if they should be, within the budget.
+impl CheckJob {
+    /// Runs the checkers within the budget and returns their verdicts, with explanations if requested.
     fn verdicts(self) -> Result<BTreeMap<String, Verdict>> {
         let limit = self.budget.memory as u64;
         let held = watched::held().unwrap_or(0);
@@ -237,7 +245,7 @@ impl Judging {
             memory: memory as usize,
         };
         let bounds = watched::Bounds {
-            // Checkers that end by themselves say more.
+            // Leave some slack: a checker that stops at its own limit gives a better reason.
             time: time + time / 20 + Duration::from_millis(50),
             memory: held + memory,
         };
@@ -246,13 +254,13 @@ impl Judging {
         let why = match end {
             watched::End::ByItself => "the checker itself failed".to_owned(),
             watched::End::OutOfTime => format!("time ran out after {:.1} s", time.as_secs_f64()),
-            watched::End::OutOfMemory => format!("memory ran out: {} are allowed", Size(limit)),
+            watched::End::OutOfMemory => format!("memory ran out: the limit is {}", Size(limit)),
         };
         let unknown = |name: &&str| ((*name).to_owned(), Verdict::unknown(&why));
         Ok(verdicts.unwrap_or_else(|| names.iter().map(unknown).collect()))
     }
 
-    /// Hands over the verdicts first, and again when they are explained.
+    /// Sends the verdicts at once, and again after they have been explained.
     fn judge(
         self,
         budget: Budget,
@@ -261,7 +269,7 @@ impl Judging {
     ) {
         let began = Instant::now();
         let mut verdicts = judge::verdicts(&self.history, &self.checkers, budget);
-        // Nobody may be there to hear it any more.
+        // The receiver is gone if a limit was reached.
         let _ = results.send(verdicts.clone());
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
         if self.explains && verdicts.values().any(invalid) {
@@ -275,7 +283,7 @@ impl Judging {
     }
 }
 
-/// Writes the page that shows why, and that says so where nothing is wrong.
+/// Writes the page that explains the violations, or states that there are none.
 fn explain(
     path: &Path,
     args: &Check,

@@ -1,8 +1,8 @@
-//! `shakedown cluster`: a cluster that keeps running, kept by a process in the background.
+//! `shakedown cluster`: a long-running local cluster, owned by a background process called the keeper.
 //!
-//! The keeper owns the environment, so the cluster ends with it, however it ends. It runs on loopback: there
-//! the nodes can be reached from any shell. `up` starts the keeper and waits for the file in which it says
-//! where the cluster is; `down` ends the keeper by the process id *and* start time in that file.
+//! The keeper owns the environment, so the servers stop whenever it exits. The cluster runs on loopback, where any
+//! shell can reach it. `up` starts the keeper and waits for it to write `cluster.json`. `down` terminates the keeper,
+//! which that file identifies by process id *and* start time.
 
 use crate::exit::{At as _, Failure, HARNESS, Result, VALID};
 use crate::flags::Output;
@@ -27,11 +27,11 @@ pub struct Cluster {
 
 #[derive(Debug, Subcommand)]
 pub enum ClusterAction {
-    /// Start a cluster in the background and wait until it serves
+    /// Start a cluster in the background and wait until it is ready
     Up(ClusterUp),
-    /// Ask every server of the cluster for its status
+    /// Print the status of every server
     Status(ClusterRef),
-    /// End the cluster; its data stay unless --wipe
+    /// Stop the cluster; its data is kept unless --wipe is given
     Down(ClusterDown),
 }
 
@@ -42,7 +42,7 @@ pub struct ClusterUp {
     /// A setting of the system; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
-    /// Program of the system; default: the strata that this program carries
+    /// Server program; default: the built-in strata
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub struct ClusterUp {
 
 #[derive(Debug, Args)]
 pub struct ClusterDown {
-    /// Remove the cluster's folder
+    /// Remove the cluster's directory
     #[arg(long)]
     pub wipe: bool,
     #[command(flatten)]
@@ -60,36 +60,36 @@ pub struct ClusterDown {
 
 #[derive(Debug, Args)]
 pub struct ClusterRef {
-    /// Folder of the cluster
+    /// Directory of the cluster
     #[arg(long, value_name = "DIR", default_value = "runs/cluster")]
     pub dir: PathBuf,
     #[command(flatten)]
     pub output: Output,
 }
 
-const READY: Duration = Duration::from_secs(30);
-const GONE: Duration = Duration::from_secs(10);
-const STATUS: Duration = Duration::from_secs(1);
-const POLL: Duration = Duration::from_millis(50);
-/// Tells the keeper which part it plays.
-const KEEPER: &str = "SHAKEDOWN_CLUSTER_KEEPER";
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Environment variable that makes `cluster up` run as the keeper.
+const KEEPER_VARIABLE: &str = "SHAKEDOWN_CLUSTER_KEEPER";
 
-/// `cluster.json`: where the cluster is and who keeps it.
+/// The contents of `cluster.json`: the keeper process and the nodes' client addresses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Kept {
+struct ClusterFile {
     keeper: Process,
-    nodes: Vec<KeptNode>,
+    nodes: Vec<NodeAddress>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct KeptNode {
+struct NodeAddress {
     name: String,
     client: String,
 }
 
 pub fn run(args: &Cluster) -> Result<u8> {
     match &args.action {
-        ClusterAction::Up(up) if std::env::var_os(KEEPER).is_some() => keep(up),
+        ClusterAction::Up(up) if std::env::var_os(KEEPER_VARIABLE).is_some() => run_keeper(up),
         ClusterAction::Up(up) => start(up),
         ClusterAction::Status(place) => status(place),
         ClusterAction::Down(down) => stop(down),
@@ -100,64 +100,64 @@ fn file(dir: &Path) -> PathBuf {
     dir.join("cluster.json")
 }
 
-fn read(dir: &Path) -> Result<Option<Kept>> {
+fn read(dir: &Path) -> Result<Option<ClusterFile>> {
     let path = file(dir);
     let text = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         read => read.harness_at(&path)?,
     };
-    let kept: Kept = serde_json::from_str(&text).harness_at(&path)?;
-    Ok(Some(kept).filter(|kept| process::stat::state(&kept.keeper) != ProcessState::Gone))
+    let cluster: ClusterFile = serde_json::from_str(&text).harness_at(&path)?;
+    Ok(Some(cluster).filter(|cluster| process::stat::state(&cluster.keeper) != ProcessState::Gone))
 }
 
 fn start(up: &ClusterUp) -> Result<u8> {
     let dir = &up.place.dir;
-    if let Some(kept) = read(dir)? {
+    if let Some(cluster) = read(dir)? {
         return Err(Failure::usage(format!(
-            "{}: a cluster runs already, kept by process {}; end it with `shakedown cluster down`",
+            "{}: a cluster is already running (process {}); stop it with `shakedown cluster down`",
             dir.display(),
-            kept.keeper.pid
+            cluster.keeper.pid
         )));
     }
     system(up)?;
     std::fs::create_dir_all(dir).usage_at(dir)?;
-    // What an earlier keeper left says nothing of this one.
+    // A file left by an earlier keeper must not be mistaken for this one's.
     let _ = std::fs::remove_file(file(dir));
     let log = dir.join("keeper.log");
     let output = std::fs::File::create(&log).usage_at(&log)?;
     let mut keeper = Command::new(std::env::current_exe()?);
     keeper
         .args(std::env::args_os().skip(1))
-        .env(KEEPER, "1")
+        .env(KEEPER_VARIABLE, "1")
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
         .stderr(output)
         .process_group(0);
-    // It outlives this command and the script around it: their files and locks are none of its business.
+    // The keeper outlives this command and any calling script, so it must not inherit their files and locks.
     process::close_files_on_exec(&mut keeper);
     let mut keeper = keeper.spawn()?;
-    let end = Instant::now() + READY + GONE;
+    let end = Instant::now() + READY_TIMEOUT + STOP_TIMEOUT;
     loop {
-        if let Some(kept) = read(dir)? {
-            up.place.output.print(&kept, || print(&kept))?;
+        if let Some(cluster) = read(dir)? {
+            up.place.output.print(&cluster, || print(&cluster))?;
             return Ok(VALID);
         }
         if let Some(status) = keeper.try_wait()? {
-            let words = std::fs::read_to_string(&log).unwrap_or_default();
+            let logged = std::fs::read_to_string(&log).unwrap_or_default();
             return Err(Failure::harness(format!(
                 "the cluster did not start ({status}): {}",
-                words.trim()
+                logged.trim()
             )));
         }
         if Instant::now() > end {
             keeper.kill()?;
             return Err(Failure::harness(format!(
                 "the cluster was not ready within {:?}; see {}",
-                READY + GONE,
+                READY_TIMEOUT + STOP_TIMEOUT,
                 log.display()
             )));
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -172,8 +172,8 @@ fn system(up: &ClusterUp) -> Result<Arc<dyn System>> {
     Ok(prepare::check(spec, up.binary.clone())?.system)
 }
 
-/// The keeper: brings the cluster up, says where it is, and waits to be told to end.
-fn keep(up: &ClusterUp) -> Result<u8> {
+/// Runs as the keeper: starts the cluster, writes `cluster.json`, and waits for SIGTERM.
+fn run_keeper(up: &ClusterUp) -> Result<u8> {
     let system = system(up)?;
     session::runtime()?.block_on(async {
         use tokio::signal::unix::{SignalKind, signal};
@@ -187,8 +187,8 @@ fn keep(up: &ClusterUp) -> Result<u8> {
         for node in environment.nodes() {
             journal.started(&servers.start(node.id()).await?)?;
         }
-        system.ready(READY).await?;
-        let nodes = environment.nodes().iter().map(|node| KeptNode {
+        system.ready(READY_TIMEOUT).await?;
+        let nodes = environment.nodes().iter().map(|node| NodeAddress {
             name: node.id().to_string(),
             client: environment
                 .client_addr(node.id(), systems::strata::CLIENT_PORT)
@@ -201,14 +201,14 @@ fn keep(up: &ClusterUp) -> Result<u8> {
             pid,
             started,
         };
-        let kept = Kept {
+        let cluster = ClusterFile {
             keeper,
             nodes: nodes.collect(),
         };
-        results::folder::replace(&file(&dir), &serde_json::to_vec_pretty(&kept)?)?;
+        results::folder::replace(&file(&dir), &serde_json::to_vec_pretty(&cluster)?)?;
         terminate.recv().await;
         for node in environment.nodes() {
-            // One that does not stop in time is ended with the environment.
+            // A server that does not stop in time is killed by the teardown.
             let _ = servers.processes().stop(node.id()).await;
         }
         environment.teardown().await?;
@@ -217,25 +217,32 @@ fn keep(up: &ClusterUp) -> Result<u8> {
     })
 }
 
-fn running(dir: &Path) -> Result<Kept> {
-    let none = "no cluster runs here; start one with `shakedown cluster up`";
+fn running(dir: &Path) -> Result<ClusterFile> {
+    let none = "no cluster is running here; start one with `shakedown cluster up`";
     read(dir)?.ok_or(none).usage_at(dir)
 }
 
 fn status(place: &ClusterRef) -> Result<u8> {
-    let kept = running(&place.dir)?;
-    let asked = join_all(kept.nodes.iter().map(|node| ask(&node.client)));
-    let lines = Vec::from_iter(kept.nodes.iter().zip(session::runtime()?.block_on(asked)));
-    let list = lines.iter().map(|(KeptNode { name, client }, answer)| {
-        let (field, told) = match answer {
-            Ok(status) => ("status", status.clone()),
-            Err(error) => ("error", error.to_string().into()),
-        };
-        serde_json::json!({"name": name, "client": client, field: told})
-    });
+    let cluster = running(&place.dir)?;
+    let requests = join_all(cluster.nodes.iter().map(|node| fetch_status(&node.client)));
+    let lines = Vec::from_iter(
+        cluster
+            .nodes
+            .iter()
+            .zip(session::runtime()?.block_on(requests)),
+    );
+    let list = lines
+        .iter()
+        .map(|(NodeAddress { name, client }, response)| {
+            let (field, summary) = match response {
+                Ok(status) => ("status", status.clone()),
+                Err(error) => ("error", error.to_string().into()),
+            };
+            serde_json::json!({"name": name, "client": client, field: summary})
+        });
     place.output.print(&Vec::from_iter(list), || {
-        for (KeptNode { name, client }, answer) in &lines {
-            let told = match answer {
+        for (NodeAddress { name, client }, response) in &lines {
+            let summary = match response {
                 Ok(status) => format!(
                     "{} of term {}, applied {}, log from {}, checkpoint {}",
                     status["role"].as_str().unwrap_or("?"),
@@ -244,21 +251,22 @@ fn status(place: &ClusterRef) -> Result<u8> {
                     status["first_index"],
                     status["checkpoint"]["index"],
                 ),
-                Err(error) => format!("no answer: {error}"),
+                Err(error) => format!("no response: {error}"),
             };
-            super::say(format_args!("{name}  http://{client}  {told}"));
+            super::print_escaped(format_args!("{name}  http://{client}  {summary}"));
         }
     })?;
-    Ok(match lines.iter().all(|(_, answer)| answer.is_ok()) {
-        true => VALID,
-        false => HARNESS,
+    Ok(if lines.iter().all(|(_, response)| response.is_ok()) {
+        VALID
+    } else {
+        HARNESS
     })
 }
 
-async fn ask(client: &str) -> reqwest::Result<serde_json::Value> {
+async fn fetch_status(client: &str) -> reqwest::Result<serde_json::Value> {
     let http = reqwest::Client::builder()
         .no_proxy()
-        .timeout(STATUS)
+        .timeout(STATUS_TIMEOUT)
         .build()?;
     http.get(format!("http://{client}/status"))
         .send()
@@ -270,24 +278,24 @@ async fn ask(client: &str) -> reqwest::Result<serde_json::Value> {
 
 fn stop(down: &ClusterDown) -> Result<u8> {
     let dir = &down.place.dir;
-    let kept = running(dir)?;
-    // Its servers die with it.
-    process::end_foreign(&kept.keeper, GONE)?;
+    let cluster = running(dir)?;
+    // The servers exit with the keeper.
+    process::end_foreign(&cluster.keeper, STOP_TIMEOUT)?;
     if down.wipe {
         std::fs::remove_dir_all(dir)?;
     }
-    let ended = serde_json::json!({"ended": kept.keeper.pid});
+    let ended = serde_json::json!({"ended": cluster.keeper.pid});
     down.place
         .output
-        .print_line(&ended, || println!("the cluster has ended"))?;
+        .print_line(&ended, || println!("the cluster has stopped"))?;
     Ok(VALID)
 }
 
-fn print(kept: &Kept) {
-    for node in &kept.nodes {
+fn print(cluster: &ClusterFile) {
+    for node in &cluster.nodes {
         println!("{}  http://{}", node.name, node.client);
     }
-    if let Some(node) = kept.nodes.first() {
+    if let Some(node) = cluster.nodes.first() {
         println!(
             "\ntry: curl -d '{{\"op\":\"put\",\"key\":\"a\",\"value\":\"1\"}}' http://{}/v1/kv",
             node.client

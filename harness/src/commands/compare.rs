@@ -1,4 +1,4 @@
-//! `shakedown compare`.
+//! `shakedown compare`: compares recorded runs, or runs two variants alternately and compares them.
 
 use super::test::Test;
 use crate::campaigns;
@@ -16,8 +16,8 @@ use text::shell;
 
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// Base and new: two run folders or folders with runs. With --with: the runs of the base. Or the folder of an --ab
-    /// comparison to go on with
+    /// Two runs or directories of runs: base and new. With --with: the base runs. Or the directory of an --ab
+    /// comparison to resume
     #[arg(
         value_name = "RUN",
         required_unless_present = "ab",
@@ -27,24 +27,24 @@ pub struct Compare {
     /// The new runs
     #[arg(long, value_name = "RUN", num_args = 1.., conflicts_with = "ab")]
     pub with: Vec<PathBuf>,
-    /// Run two variants in turns, each given as flags of `shakedown test` in one text
-    #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], allow_hyphen_values = true)]
+    /// Run two variants alternately, each given as one string of `shakedown test` flags
+    #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], allow_hyphen_values = true, help_heading = "A/B runs")]
     pub ab: Option<Vec<String>>,
     /// Runs of each variant; default: 8, and more while recovery is undecided
-    #[arg(long, requires = "ab", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    #[arg(long, requires = "ab", value_parser = clap::value_parser!(u32).range(1..=1_000), help_heading = "A/B runs")]
     pub repeats: Option<u32>,
-    /// The runs take no longer than this; of a folder: so much more
-    #[arg(long = "for", value_name = "TIME")]
+    /// Time budget for the runs; when resuming, the additional time
+    #[arg(long = "for", value_name = "TIME", help_heading = "A/B runs")]
     pub time: Option<Span>,
     /// Seed of the first round
-    #[arg(long, requires = "ab")]
+    #[arg(long, requires = "ab", help_heading = "A/B runs")]
     pub seed: Option<u64>,
-    /// Loads and faults that differ are what is compared, no reason to refuse
+    /// Compare runs even if their loads or faults differ
     #[arg(long, conflicts_with = "ab")]
     pub anyway: bool,
     #[command(flatten)]
     pub pages: Pages,
-    /// End with exit code 3 if a measure regressed
+    /// Exit with code 3 if a metric regressed
     #[arg(long)]
     pub fail_on_regression: bool,
     #[command(flatten)]
@@ -58,10 +58,10 @@ pub fn run(args: &Compare) -> Result<u8> {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
         (None, [folder]) if args.with.is_empty() && Store::is_one(folder) => resume(args, folder),
         _ if args.time.is_some() => Err(Failure::usage(
-            "--for: only --ab, or the folder of such a comparison, makes runs",
+            "--for: this needs --ab, or the directory of an --ab comparison",
         )),
         _ => {
-            // Histories are long; only the page and the JSON show what comes from them.
+            // Reading the histories is slow, and only the HTML page and the JSON use them.
             let recoveries = args.pages.html.is_some() || args.output.json;
             let read = |paths| subject::side(&label(paths), paths, recoveries);
             let (base, new) = sides(args)?;
@@ -74,7 +74,7 @@ pub fn run(args: &Compare) -> Result<u8> {
     }
 }
 
-/// Which paths are the base and which are new.
+/// Splits the paths into the base runs and the new runs.
 fn sides(args: &Compare) -> Result<(&[PathBuf], &[PathBuf])> {
     match (args.paths.as_slice(), args.with.as_slice()) {
         ([base, new], []) => Ok((std::slice::from_ref(base), std::slice::from_ref(new))),
@@ -99,8 +99,8 @@ fn label(paths: &[PathBuf]) -> String {
     }
 }
 
-/// What the flags of `shakedown test` in one text ask for. `letter` names the variant in errors and below the folder of the
-/// comparison. With whether they say how long a run is, by a flag or by a file.
+/// Parses a string of `shakedown test` flags. `letter` names the variant in errors and in the comparison's directory.
+/// Also returns whether a flag or a spec file sets the length of a run.
 fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
     let named = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
     let words = shell::split(flags).ok_or_else(|| named(&"a quote is not closed"))?;
@@ -148,7 +148,7 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
             .join(format!("compare-{time}-{}", rounds.seed));
         std::fs::create_dir_all(&folder).usage_at(&folder)?;
         session.progress().note(&rounds.estimate());
-        in_turns(args, session, &rounds, &Store::at(&folder)).await
+        run_alternately(args, session, &rounds, &Store::at(&folder)).await
     })
 }
 
@@ -162,11 +162,11 @@ fn resume(args: &Compare, folder: &Path) -> Result<u8> {
     session::within(
         &rounds.pair.decisive()?,
         args.output.quiet,
-        async |session| in_turns(args, session, &rounds, &store).await,
+        async |session| run_alternately(args, session, &rounds, &store).await,
     )
 }
 
-async fn in_turns(
+async fn run_alternately(
     args: &Compare,
     session: &session::Session,
     rounds: &Rounds,
@@ -179,44 +179,47 @@ async fn in_turns(
     for what in &rounds.left_out {
         progress.note(&format!("left out {what}"));
     }
-    progress.note(&format!("if this is interrupted: {resume}"));
+    progress.note(&format!("to resume after an interruption: {resume}"));
     rounds.run(session, store).await?;
     progress.finish();
-    let code = match store.lines()?.is_empty() {
-        true => exit::UNKNOWN,
-        false => finish(args, &rounds.comparison(store, true)?, Some(store.path()))?,
+    let code = if store.lines()?.is_empty() {
+        exit::UNKNOWN
+    } else {
+        finish(args, &rounds.comparison(store, true)?, Some(store.path()))?
     };
     if session.interrupt().happened() {
-        eprintln!("interrupted; go on with: {}", text::shown::word(&resume));
+        eprintln!("interrupted; resume with: {}", text::shown::word(&resume));
     }
     Ok(code)
 }
 
-/// Shows and writes. `folder`: where the runs of an A/B comparison are, and its documents belong.
+/// Prints the comparison and writes its reports. `folder` is the directory of an A/B comparison, where the reports go
+/// by default.
 fn finish(args: &Compare, comparison: &Comparison, folder: Option<&Path>) -> Result<u8> {
-    let in_folder = |name: &str| folder.map(|folder| folder.join(name));
+    let in_directory = |name: &str| folder.map(|folder| folder.join(name));
     let Pages { html, markdown } = args.pages.clone();
     let pages = Pages {
-        html: html.or_else(|| in_folder("compare.html")),
-        markdown: markdown.or_else(|| in_folder("compare.md")),
+        html: html.or_else(|| in_directory("compare.html")),
+        markdown: markdown.or_else(|| in_directory("compare.md")),
     };
-    // Programs know it by either name.
+    // Existing scripts read either name.
     for path in ["compare.json", "comparison.json"]
         .into_iter()
-        .filter_map(in_folder)
+        .filter_map(in_directory)
     {
         std::fs::write(&path, serde_json::to_string_pretty(comparison)?).usage_at(&path)?;
     }
-    let said = compare::document(comparison);
-    super::tell(
-        &said,
+    let report = compare::document(comparison);
+    super::print_result(
+        &report,
         comparison,
         (args.output, &pages),
         pages.html.as_deref(),
     )?;
-    match args.fail_on_regression && comparison.tally().regressed > 0 {
-        true => Ok(exit::THRESHOLD),
-        false => Ok(exit::VALID),
+    if args.fail_on_regression && comparison.tally().regressed > 0 {
+        Ok(exit::THRESHOLD)
+    } else {
+        Ok(exit::VALID)
     }
 }
 
@@ -224,7 +227,7 @@ fn finish(args: &Compare, comparison: &Comparison, folder: Option<&Path>) -> Res
 mod tests {
     use super::*;
 
-    fn refusal(a: &str, b: &str) -> String {
+    fn rejection(a: &str, b: &str) -> String {
         let pair = variant(a, "a").and_then(|(a, _)| variant(b, "b").map(|(b, _)| Pair { a, b }));
         let failure = pair.and_then(|pair| pair.decisive());
         let failure = failure.err().expect("it is refused");
@@ -233,14 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_the_comparison_are_refused_in_a_variant() {
-        assert!(refusal("--seed 1", "").starts_with("--ab, a: --seed"));
-        assert!(refusal("", "--count 2").starts_with("--ab, b: --count"));
+    fn flags_of_the_comparison_are_rejected_in_a_variant() {
+        assert!(rejection("--seed 1", "").starts_with("--ab, a: --seed"));
+        assert!(rejection("", "--count 2").starts_with("--ab, b: --count"));
     }
 
     #[test]
     fn an_unknown_flag_names_its_variant() {
-        let text = refusal("--time 5s", "--tiem 5s");
+        let text = rejection("--time 5s", "--tiem 5s");
         assert!(
             text.starts_with("--ab, b:") && text.contains("--tiem"),
             "{text}"
@@ -248,8 +251,8 @@ mod tests {
     }
 
     #[test]
-    fn both_run_in_one_environment() {
-        let text = refusal("--env loopback", "--env netns");
+    fn variants_must_use_the_same_environment() {
+        let text = rejection("--env loopback", "--env netns");
         assert!(text.contains("loopback and netns"), "{text}");
     }
 }

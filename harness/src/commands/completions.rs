@@ -1,11 +1,11 @@
-//! `shakedown completions`.
+//! `shakedown completions`: prints a shell completion script.
 
 use crate::exit::{Result, VALID};
 use clap::{Args, Command, CommandFactory};
 use clap_complete::Shell;
 use std::io::Write as _;
 
-/// For the running shell: `source <(shakedown completions bash)`; a package puts them where shells look.
+/// To enable completions in the current shell, run `source <(shakedown completions bash)`.
 #[derive(Debug, Args)]
 pub struct Completions {
     #[arg(value_enum)]
@@ -15,7 +15,7 @@ pub struct Completions {
     program: String,
 }
 
-/// `shakedown`: the whole command line of this program.
+/// Prints the script. `shakedown` is the clap definition of this program.
 pub fn run(args: &Completions, shakedown: Command) -> Result<u8> {
     let mut command = match args.program.as_str() {
         "strata" => cluster::cli::Cli::command(),

@@ -1,4 +1,4 @@
-//! `shakedown convert`: a history of any format in our own.
+//! `shakedown convert`: converts a history from any supported format to JSON Lines.
 
 use super::history_file;
 use crate::exit::{At as _, Failure, Result, UNKNOWN, VALID};
@@ -16,9 +16,9 @@ use std::path::PathBuf;
 pub struct Convert {
     /// History file of any format; `-` for standard input
     pub from: PathBuf,
-    /// File to write, one JSON event a line, compressed if its name ends in .zst; `-` for standard output
+    /// Output file, one JSON event per line, compressed if its name ends in .zst; `-` for standard output
     pub to: PathBuf,
-    /// Model for the header; default: what the header of the input names
+    /// Model for the header; default: the model in the input's header
     #[arg(long)]
     pub model: Option<String>,
     #[command(flatten)]
@@ -31,13 +31,13 @@ pub fn run(args: &Convert) -> Result<u8> {
     if let Some(model) = &args.model {
         checker::checkers_for(model).map_err(Failure::usage)?;
     }
-    let most = free_memory();
-    let reading = history_file::read(&args.from, &args.input, args.model.as_deref(), most)?;
+    let max_bytes = free_memory();
+    let reading = history_file::read(&args.from, &args.input, args.model.as_deref(), max_bytes)?;
     if reading.cut {
         return Err(Failure::usage(format!(
-            "{}: more than {} of text, for which there is no free memory",
+            "{}: the text is larger than the free memory ({})",
             args.from.display(),
-            Size(most.unwrap_or_default())
+            Size(max_bytes.unwrap_or_default())
         )));
     }
     let history = reading.history;
@@ -76,7 +76,7 @@ pub fn run(args: &Convert) -> Result<u8> {
     }
     if history.truncated {
         eprintln!(
-            "{}: ends in the middle of an event; converted up to there",
+            "{}: ends in the middle of an event; the events before it were converted",
             args.from.display()
         );
         return Ok(UNKNOWN);
@@ -84,7 +84,7 @@ pub fn run(args: &Convert) -> Result<u8> {
     Ok(VALID)
 }
 
-/// Events of clients and of the nemesis in the order of their indices.
+/// Writes client and nemesis events, merged in index order.
 fn write(history: &History, header: Option<&Header>, sink: impl Write) -> io::Result<()> {
     let mut writer = match header {
         Some(header) => Writer::new(sink, header)?,

@@ -1,4 +1,4 @@
-//! `shakedown doctor`.
+//! `shakedown doctor`: reports which features and systems are available on this machine.
 
 use crate::exit::{HARNESS, Result, VALID};
 use crate::flags::Output;
@@ -39,7 +39,7 @@ pub fn run(args: &Doctor) -> Result<u8> {
         println!("\nsystems (--system):");
         for (name, program) in &systems {
             match program {
-                Ok(path) => println!("{:<8} {name:<20} {}", "there", path.display()),
+                Ok(path) => println!("{:<8} {name:<20} {}", "found", path.display()),
                 Err(why) => println!("{:<8} {name:<20} {why}", "missing"),
             }
         }

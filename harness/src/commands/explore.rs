@@ -126,7 +126,7 @@ pub fn run(args: &Explore) -> Result<u8> {
         ));
         let (summary, document) = explore::search(&store, args.binary.clone(), session).await?;
         session.progress().finish();
-        super::tell(
+        super::print_result(
             &document,
             &summary,
             (args.output, &args.pages),

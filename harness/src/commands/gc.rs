@@ -1,4 +1,4 @@
-//! `shakedown gc`.
+//! `shakedown gc`: removes old runs according to retention rules.
 
 use crate::campaigns::suite;
 use crate::exit::{self, Failure, Result};
@@ -13,20 +13,19 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub struct Gc {
-    /// Keep so many of the newest runs of each name
-    #[arg(long, value_name = "N")]
+    /// Keep the newest N runs of each name
+    #[arg(long, value_name = "N", help_heading = "Retention")]
     pub keep_last: Option<usize>,
-    /// Keep runs that are younger
-    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(0..=36_500))]
+    /// Keep runs that are younger than this
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(0..=36_500), help_heading = "Retention")]
     pub keep_days: Option<u32>,
-    /// Of what is not kept, remove only the oldest, until all runs together take no more than this, for example
-    /// 20GiB
-    #[arg(long, value_name = "SIZE")]
+    /// Remove only the oldest unprotected runs, until all runs fit in this size, for example 20GiB
+    #[arg(long, value_name = "SIZE", help_heading = "Retention")]
     pub max_bytes: Option<Size>,
-    /// Also remove what is kept otherwise: failures, or what belongs to suites or sweeps; may be repeated
-    #[arg(long, value_name = "WHAT")]
+    /// Also remove these runs, which are protected by default; may be repeated
+    #[arg(long, value_name = "WHAT", help_heading = "Retention")]
     pub also: Vec<Also>,
-    /// Remove; without this nothing is touched
+    /// Delete the runs; without this flag, only list them
     #[arg(long)]
     pub delete: bool,
     #[command(flatten)]
@@ -37,7 +36,7 @@ pub struct Gc {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Also {
-    /// Runs that are invalid or did not pass in their suite, and those that a corpus names
+    /// Runs that are invalid, did not pass in their suite, or are in a suite's corpus of failing seeds
     Failures,
     Suites,
     /// Runs of sweeps, tunings and explorations
@@ -77,11 +76,11 @@ pub fn run(args: &Gc) -> Result<u8> {
                 }
             }
         }
-        let gone = found
+        let removed = found
             .iter()
             .zip(&decisions)
             .filter(|(_, decision)| decision.goes);
-        failures.extend(suite::tell_removed(gone.map(|(run, _)| run.path.as_path())).err());
+        failures.extend(suite::tell_removed(removed.map(|(run, _)| run.path.as_path())).err());
     }
     let document = document(args, &found, &decisions);
     args.output
@@ -95,7 +94,7 @@ pub fn run(args: &Gc) -> Result<u8> {
 fn rules(args: &Gc) -> Result<Rules> {
     if args.keep_last.is_none() && args.keep_days.is_none() && args.max_bytes.is_none() {
         return Err(Failure::usage(
-            "say what stays: --keep-last, --keep-days or --max-bytes",
+            "specify which runs to keep: --keep-last, --keep-days or --max-bytes",
         ));
     }
     let waived = args.also.iter().flat_map(|also| also.claims());
@@ -109,14 +108,14 @@ fn rules(args: &Gc) -> Result<Rules> {
 }
 
 fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
-    let (mut gone, mut kept) = ((0, 0), (0, 0));
+    let (mut removed, mut kept) = ((0, 0), (0, 0));
     let mut reasons: BTreeMap<&str, usize> = BTreeMap::new();
     for (run, decision) in found.iter().zip(decisions) {
         let sum = if decision.goes {
-            let what = if run.empty { "  (no run in it)" } else { "" };
+            let what = if run.empty { "  (contains no run)" } else { "" };
             let (bytes, path) = (size(run.bytes), run.path.display());
-            super::say(format_args!("{bytes:>10}  {path}{what}"));
-            &mut gone
+            super::print_escaped(format_args!("{bytes:>10}  {path}{what}"));
+            &mut removed
         } else {
             *reasons.entry(&decision.because).or_default() += 1;
             &mut kept
@@ -128,7 +127,7 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
     } else {
         "would remove"
     };
-    println!("{verb} {}, {}", runs(gone.0), size(gone.1));
+    println!("{verb} {}, {}", runs(removed.0), size(removed.1));
     println!("keeps {}, {}", runs(kept.0), size(kept.1));
     for (reason, count) in reasons {
         let frees = |also: &&Also| {
@@ -143,11 +142,11 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
         let flag = flag.map(|flag| format!(" (unless --also {})", flag.get_name()));
         println!("{count:>10}  {reason}{}", flag.unwrap_or_default());
     }
-    if let Some(most) = args.max_bytes.filter(|most| kept.1 > most.0) {
-        println!("what is kept takes more than {most}; --also says what else may go");
+    if let Some(limit) = args.max_bytes.filter(|limit| kept.1 > limit.0) {
+        println!("the kept runs exceed {limit}; use --also to remove protected runs");
     }
-    if !args.delete && gone.0 > 0 {
-        println!("nothing was touched; --delete does it");
+    if !args.delete && removed.0 > 0 {
+        println!("nothing was deleted; add --delete to remove them");
     }
 }
 

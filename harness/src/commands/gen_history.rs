@@ -1,4 +1,4 @@
-//! `shakedown gen-history`: a history that nobody recorded.
+//! `shakedown gen-history`: generates a synthetic history.
 
 use super::history_file;
 use crate::exit::{At as _, Failure, Result, VALID};
@@ -13,28 +13,28 @@ use std::path::PathBuf;
 pub struct GenHistory {
     /// File to write, compressed if its name ends in .zst; `-` for standard output
     pub to: PathBuf,
-    /// What the history is of, for example register, list-append or semaphore=3
+    /// Model of the history, for example register, list-append or semaphore=3
     #[arg(long, default_value = "cas-register")]
     pub model: Kind,
     /// Number of operations
     #[arg(long, default_value_t = 1_000)]
     pub operations: usize,
-    /// Number of clients that work at the same time
+    /// Number of concurrent clients
     #[arg(long, default_value_t = 10)]
     pub processes: usize,
     /// Number of objects in use at a time
     #[arg(long, default_value_t = 1)]
     pub keys: usize,
-    /// Number of different values that are written; 0: every written value is new
+    /// Number of distinct written values; 0 makes every value unique
     #[arg(long, default_value_t = 5)]
     pub values: usize,
-    /// Share of the operations whose outcome stays unknown, from 0 to 1
+    /// Fraction of operations whose outcome is unknown, from 0 to 1
     #[arg(long, value_name = "SHARE", default_value_t = 0.0)]
     pub crashed: f64,
-    /// Violation to plant in the middle, for example stale-read; which ones there are depends on the model
+    /// Violation to plant in the middle, for example stale-read; the choices depend on the model
     #[arg(long, value_name = "VIOLATION")]
     pub plant: Option<Planted>,
-    /// The same seed makes the same history
+    /// Random seed; the same seed gives the same history
     #[arg(long, default_value_t = 0)]
     pub seed: u64,
     #[command(flatten)]

@@ -1,6 +1,6 @@
-//! `shakedown heal`: looks through the run store for what killed harnesses left.
+//! `shakedown heal`: cleans up after runs whose harness was killed.
 
-use super::say;
+use super::print_escaped;
 use crate::exit::{Failure, HARNESS, Result, VALID};
 use crate::flags::{Output, RunsFolder};
 use crate::run::{machines, session};
@@ -13,10 +13,10 @@ use testbed::doctor::{self, Wanted};
 
 #[derive(Debug, Args)]
 pub struct Heal {
-    /// Heal the machines of this environment, ssh or vagrant, instead of this one
+    /// Clean up the machines of this environment (ssh or vagrant) instead of the local one
     #[arg(long)]
     pub env: Option<String>,
-    /// File that lists the machines of ssh; for vagrant the folder of the Vagrantfile
+    /// For ssh, the file that lists the machines; for vagrant, the directory of the Vagrantfile
     #[arg(long, visible_alias = "hosts", value_name = "PATH")]
     pub inventory: Option<PathBuf>,
     #[command(flatten)]
@@ -27,109 +27,126 @@ pub struct Heal {
 
 pub fn run(args: &Heal) -> Result<u8> {
     let Some(name) = args.env.as_deref() else {
-        return this_machine(args);
+        return heal_local(args);
     };
     let wanted: Wanted = name
         .parse()
         .map_err(|error| Failure::usage(format!("--env: {error}")))?;
-    match wanted.elsewhere() {
-        true => machines(name, wanted, args),
-        false if args.inventory.is_some() => {
-            Err(Failure::usage(format!("--inventory: {name} has none")))
-        }
-        false => this_machine(args),
+    if wanted.elsewhere() {
+        machines(name, wanted, args)
+    } else if args.inventory.is_some() {
+        Err(Failure::usage(format!(
+            "--inventory: the environment {name} takes no inventory"
+        )))
+    } else {
+        heal_local(args)
     }
 }
 
-/// Machines have what is left on them, and tell; the run store knows nothing of it.
+/// Cleans up remote machines. Their agents find and report the leftovers, which the local runs do not record.
 fn machines(name: &str, wanted: Wanted, args: &Heal) -> Result<u8> {
     doctor::choose(wanted).map_err(Failure::usage)?;
     let logins = machines::all(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
     let healed = session::runtime()?.block_on(machines::heal(logins));
     let clean = healed.iter().all(|(_, outcome)| match outcome {
-        Ok(said) => said.as_deref().is_none_or(|said| failed(said).is_empty()),
+        Ok(agent_report) => agent_report
+            .as_deref()
+            .is_none_or(|agent_report| failed(agent_report).is_empty()),
         Err(_) => false,
     });
     let found = |text: &String| serde_json::from_str(text).unwrap_or(Value::String(text.clone()));
     let list = healed.iter().map(|(machine, outcome)| match outcome {
-        Ok(said) => json!({"machine": machine, "found": said.as_ref().map(found)}),
+        Ok(agent_report) => json!({"machine": machine, "found": agent_report.as_ref().map(found)}),
         Err(error) => json!({"machine": machine, "error": error.to_string()}),
     });
     args.output.print(&Vec::from_iter(list), || {
         for (machine, outcome) in &healed {
             match outcome {
-                Ok(None) => say(format_args!("{machine}: nothing of shakedown is there")),
-                Ok(Some(said)) => say(format_args!("{machine}: {}", words(said))),
-                Err(error) => say(format_args!("{error}")),
+                Ok(None) => print_escaped(format_args!("{machine}: nothing to clean up")),
+                Ok(Some(agent_report)) => {
+                    print_escaped(format_args!("{machine}: {}", summarize(agent_report)))
+                }
+                Err(error) => print_escaped(format_args!("{error}")),
             }
         }
     })?;
     Ok(if clean { VALID } else { HARNESS })
 }
 
-/// What an agent could not undo, from its JSON.
-fn failed(said: &str) -> Vec<String> {
-    match serde_json::from_str::<Value>(said) {
+/// Returns the cleanup failures in an agent's JSON report.
+fn failed(agent_report: &str) -> Vec<String> {
+    match serde_json::from_str::<Value>(agent_report) {
         Ok(found) => serde_json::from_value(found["failed"].clone()).unwrap_or_default(),
-        Err(_) => vec![format!("it said {said:?}")],
+        Err(_) => vec![format!(
+            "unexpected response from the agent: {agent_report:?}"
+        )],
     }
 }
 
-/// What an agent undid, from its JSON.
-fn words(said: &str) -> String {
-    let found: Value = serde_json::from_str(said).unwrap_or_default();
+/// Formats a count with the matching form of its noun.
+fn counted(count: usize, singular: &str, plural: &str) -> String {
+    format!("{count} {}", if count == 1 { singular } else { plural })
+}
+
+/// Summarizes an agent's JSON report in one line.
+fn summarize(agent_report: &str) -> String {
+    let found: Value = serde_json::from_str(agent_report).unwrap_or_default();
     let count = |name: &str| found[name].as_array().map_or(0, Vec::len);
     let rules = match found["rules"].as_bool() {
         Some(true) => ", rules removed",
         _ => "",
     };
     let mut text = format!(
-        "{} agents ended, {} processes ended, {} folders removed{rules}",
-        count("agents"),
-        count("ended"),
-        count("removed")
+        "{} terminated, {} terminated, {} removed{rules}",
+        counted(count("agents"), "agent", "agents"),
+        counted(count("ended"), "process", "processes"),
+        counted(count("removed"), "directory", "directories")
     );
     if count("running") > 0 {
         text.push_str(&format!(
-            "; {} runs go on and were left alone",
-            count("running")
+            "; {} still in progress and left alone",
+            counted(count("running"), "run", "runs")
         ));
     }
-    for folder in found["foreign"].as_array().into_iter().flatten() {
-        let folder = folder.as_str().unwrap_or_default();
+    for directory in found["foreign"].as_array().into_iter().flatten() {
+        let directory = directory.as_str().unwrap_or_default();
         text.push_str(&format!(
-            "; {folder} is none of shakedown's and was left alone"
+            "; {directory} does not belong to shakedown and was left alone"
         ));
     }
-    for failure in failed(said) {
+    for failure in failed(agent_report) {
         text.push_str(&format!("; FAILED: {failure}"));
     }
     text
 }
 
-fn this_machine(args: &Heal) -> Result<u8> {
+fn heal_local(args: &Heal) -> Result<u8> {
     let mut reports = Vec::new();
-    for (folder, _) in run_store::folders(&args.store.runs).flatten() {
-        if folder.join(nemesis::journal::PROCESSES_FILE).exists() {
-            let report = nemesis::heal(&folder)?;
-            reports.push((folder, report));
+    for (directory, _) in run_store::folders(&args.store.runs).flatten() {
+        if directory.join(nemesis::journal::PROCESSES_FILE).exists() {
+            let report = nemesis::heal(&directory)?;
+            reports.push((directory, report));
         }
     }
     let clean = reports.iter().all(|(_, report)| report.survived.is_empty());
     let list = reports.iter();
-    let list = list.map(|(folder, report)| json!({"run": folder, "found": report}));
+    let list = list.map(|(directory, report)| json!({"run": directory, "found": report}));
     args.output.print(&Vec::from_iter(list), || {
-        for (folder, report) in &reports {
-            describe(folder, report);
+        for (directory, report) in &reports {
+            describe(directory, report);
         }
         let ended: usize = reports.iter().map(|(_, report)| report.ended.len()).sum();
-        println!("{} runs looked at, {ended} processes ended", reports.len());
+        println!(
+            "{} inspected, {} terminated",
+            counted(reports.len(), "run", "runs"),
+            counted(ended, "process", "processes")
+        );
     })?;
     Ok(if clean { VALID } else { HARNESS })
 }
 
-fn describe(folder: &Path, report: &HealReport) {
-    let path = folder.display().to_string();
+fn describe(directory: &Path, report: &HealReport) {
+    let path = directory.display().to_string();
     let name = text::shown::word(&path);
     if let Some(pid) = report.running {
         println!("{name}: still running under process {pid}; left alone");
@@ -140,11 +157,14 @@ fn describe(folder: &Path, report: &HealReport) {
         println!("{name}: faults were not healed; {why}");
     }
     for process in &report.ended {
-        println!("{name}: ended process {} of {}", process.pid, process.node);
+        println!(
+            "{name}: terminated process {} of {}",
+            process.pid, process.node
+        );
     }
     for process in &report.survived {
         println!(
-            "{name}: process {} of {} could not be ended",
+            "{name}: process {} of {} could not be terminated",
             process.pid, process.node
         );
     }

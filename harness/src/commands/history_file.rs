@@ -1,4 +1,4 @@
-//! History files that commands read and write: any format in, our own out.
+//! Opens history files for the commands. Any supported format can be read; output is always JSON Lines.
 
 use crate::exit::{At as _, Failure, Result};
 use crate::flags::Input;
@@ -16,7 +16,8 @@ pub fn options(input: &Input, text_max: Option<u64>) -> Options {
     }
 }
 
-/// Reads a file, or standard input where it is called `-`; at most so many bytes of text. The default `model` is the header's.
+/// Reads at most `text_max` bytes of a history from a file, or from standard input if `path` is `-`. `model` defaults
+/// to the one in the header.
 pub fn read(
     path: &Path,
     input: &Input,
@@ -33,14 +34,15 @@ pub fn read(
     reading.map_err(Failure::usage)
 }
 
-/// A file to write, compressed if its name ends in `.zst`; or standard output where it is called `-`.
+/// Creates an output file, compressed if its name ends in `.zst`. The path `-` means standard output.
 pub fn create(path: &Path) -> Result<Box<dyn Write>> {
     if path.as_os_str() == "-" {
         return Ok(Box::new(BufWriter::new(io::stdout().lock())));
     }
     let file = File::create(path).usage_at(path)?;
-    Ok(match path.extension().is_some_and(|end| end == "zst") {
-        true => Box::new(Frames::new(file)),
-        false => Box::new(file),
+    Ok(if path.extension().is_some_and(|end| end == "zst") {
+        Box::new(Frames::new(file))
+    } else {
+        Box::new(file)
     })
 }

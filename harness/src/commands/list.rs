@@ -1,4 +1,4 @@
-//! `shakedown list`.
+//! `shakedown list`: prints the available systems, workloads, faults, environments, models and metrics.
 
 mod support;
 
@@ -22,7 +22,8 @@ pub struct List {
 
 pub fn run(args: &List) -> Result<u8> {
     let systems = systems::list();
-    args.output.print(&document(&systems), || tell(&systems))?;
+    args.output
+        .print(&document(&systems), || print_text(&systems))?;
     Ok(VALID)
 }
 
@@ -57,7 +58,7 @@ fn document(systems: &[systems::registry::SystemDoc]) -> Value {
     })
 }
 
-fn tell(systems: &[systems::registry::SystemDoc]) {
+fn print_text(systems: &[systems::registry::SystemDoc]) {
     println!("systems (--system)");
     for system in systems {
         row(system.name, system.description);

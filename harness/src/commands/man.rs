@@ -1,4 +1,4 @@
-//! `shakedown man`: a manual page for each program and each of its commands, all the way down.
+//! `shakedown man`: writes a manual page for each program and each of its subcommands.
 
 use crate::exit::{At as _, Result, VALID};
 use clap::{Args, Command, CommandFactory};
@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
 pub struct Man {
-    /// Folder for the pages, made if it is missing: for example ~/.local/share/man/man1
+    /// Output directory, created if it is missing; for example ~/.local/share/man/man1
     dir: PathBuf,
 }
 
-/// `shakedown`: the whole command line of this program.
+/// Writes the pages. `shakedown` is the clap definition of this program.
 pub fn run(args: &Man, shakedown: Command) -> Result<u8> {
     let dir = &args.dir;
     write(dir, shakedown).usage_at(dir)?;

@@ -1,4 +1,4 @@
-//! `shakedown merge`.
+//! `shakedown merge`: combines the parts of a suite run, sweep or exploration into one result.
 
 use crate::campaigns::explore;
 use crate::campaigns::merge::{self, PartKind};
@@ -11,8 +11,8 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct Merge {
-    /// Folders of the parts, or folders above them, as a build server hands them over: the newest in each counts
-    #[arg(value_name = "FOLDER", required = true)]
+    /// Directories of the parts, or parent directories such as CI artifacts; the newest part in each is used
+    #[arg(value_name = "DIR", required = true)]
     pub parts: Vec<PathBuf>,
     #[command(flatten)]
     pub store: RunsFolder,
@@ -26,9 +26,9 @@ pub fn run(args: &Merge) -> Result<u8> {
     let (contents, folders) = merge::newest_parts(&args.parts)?;
     match contents {
         PartKind::Night => {
-            let (night, summary, said) = merge::suite(&folders, &args.store.runs)?;
-            super::tell(
-                &said,
+            let (night, summary, document) = merge::suite(&folders, &args.store.runs)?;
+            super::print_result(
+                &document,
                 &summary,
                 (args.output, &args.pages),
                 Some(&night.report()),
@@ -38,7 +38,7 @@ pub fn run(args: &Merge) -> Result<u8> {
         PartKind::Exploration => {
             let store = merge::exploration(&folders, &args.store.runs)?;
             let summary = store.summary()?;
-            super::tell(
+            super::print_result(
                 &explore::publish(&store, &summary)?,
                 &summary,
                 (args.output, &args.pages),

@@ -1,4 +1,4 @@
-//! The commands, one file each. Each returns its exit code.
+//! The commands, one module each. Every `run` function returns the command's exit code.
 
 pub(crate) mod analyze;
 pub(crate) mod bench;
@@ -38,53 +38,54 @@ use serde::Serialize;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-/// Whether standard output takes colour.
+/// Returns whether standard output should be coloured.
 fn colour() -> bool {
     std::io::stdout().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// Cores that this process may use.
+/// Returns the number of CPUs that this process may use, or 0 if it is unknown.
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(0, |cores| cores.get())
 }
 
-/// Progress of commands that take long only now and then: shown on a terminal, and nowhere else.
+/// Returns a progress display that is shown only on a terminal, for commands that are usually fast.
 fn progress(quiet: bool) -> Progress {
     Progress::new(quiet || !std::io::stderr().is_terminal())
 }
 
-/// Prints a line in which there are names of users or answers of servers.
-fn say(line: std::fmt::Arguments<'_>) {
+/// Prints a line that may contain user input or server responses, with control characters escaped.
+fn print_escaped(line: std::fmt::Arguments<'_>) {
     println!("{}", text::shown::word(&line.to_string()));
 }
 
-/// The folder of a run that was named, or of the newest.
-fn folder(named: &Option<PathBuf>, runs: &Path) -> Result<Folder> {
+/// Opens the given run directory, or else the newest run.
+fn open_run(named: &Option<PathBuf>, runs: &Path) -> Result<Folder> {
     let path = named.clone().unwrap_or_else(|| runs.join("latest"));
     Folder::open(&path).map_err(Failure::usage)
 }
 
-/// Tells what came of something: in the files that were asked for, and in the terminal or as JSON. `report`: its page.
-fn tell(
-    said: &Document,
+/// Writes a result to the requested report files, and prints it as text or JSON. `report` is the path of its HTML
+/// report.
+fn print_result(
+    document: &Document,
     value: &impl Serialize,
     (output, pages): (Output, &Pages),
     report: Option<&Path>,
 ) -> Result<()> {
-    pages.write(said)?;
+    pages.write(document)?;
     output.print(value, || {
-        print!("{}", said.terminal(colour()));
+        print!("{}", document.terminal(colour()));
         if let Some(path) = report {
-            say(format_args!("report: {}", path.display()));
+            print_escaped(format_args!("report: {}", path.display()));
         }
     })
 }
 
-/// Tells the verdict of a run.
-fn tell_run(judged: &Judged, output: Output, pages: &Pages) -> Result<()> {
+/// Prints the result of a run and writes the requested report files.
+fn print_run_result(judged: &Judged, output: Output, pages: &Pages) -> Result<()> {
     let report = judged.folder.report();
-    tell(
+    print_result(
         &judged.said,
         &judged.results,
         (output, pages),
@@ -92,5 +93,5 @@ fn tell_run(judged: &Judged, output: Output, pages: &Pages) -> Result<()> {
     )
 }
 
-// Where it was found before.
+// Re-exported at its former path for compatibility.
 pub use crate::cli::run;

@@ -1,4 +1,4 @@
-//! `shakedown report`: writes the pages of a checked run or of an exploration again.
+//! `shakedown report`: regenerates the reports of a checked run or an exploration.
 
 use crate::campaigns::explore;
 use crate::exit::{Failure, Result, VALID};
@@ -21,19 +21,21 @@ pub struct Report {
 }
 
 pub fn run(args: &Report) -> Result<u8> {
-    let (said, report) = if let Some(path) = args.run.as_ref().filter(|path| Store::is_one(path)) {
-        let store = Store::at(path);
-        let summary = store.summary().map_err(Failure::usage)?;
-        (explore::publish(&store, &summary)?, store.report())
-    } else {
-        let folder = super::folder(&args.run, &args.store.runs)?;
-        let results = folder.read_results()?;
-        let recorded = folder.recorded(&results, judge::read_history(&folder.history())?)?;
-        (judge::show(&folder, &recorded, &results)?, folder.report())
-    };
-    args.pages.write(&said)?;
+    let (document, report) =
+        if let Some(path) = args.run.as_ref().filter(|path| Store::is_one(path)) {
+            let store = Store::at(path);
+            let summary = store.summary().map_err(Failure::usage)?;
+            (explore::publish(&store, &summary)?, store.report())
+        } else {
+            let folder = super::open_run(&args.run, &args.store.runs)?;
+            let results = folder.read_results()?;
+            let recorded = folder.recorded(&results, judge::read_history(&folder.history())?)?;
+            (judge::show(&folder, &recorded, &results)?, folder.report())
+        };
+    args.pages.write(&document)?;
     let page = serde_json::json!({ "report": report });
-    args.output
-        .print_line(&page, || super::say(format_args!("{}", report.display())))?;
+    args.output.print_line(&page, || {
+        super::print_escaped(format_args!("{}", report.display()))
+    })?;
     Ok(VALID)
 }

@@ -1,4 +1,4 @@
-//! `shakedown serve`.
+//! `shakedown serve`: starts the local web server for browsing runs.
 
 use crate::exit::{self, Result};
 use crate::flags::{Output, RunsFolder};
@@ -9,7 +9,7 @@ use std::io::Write as _;
 
 #[derive(Debug, Args)]
 pub struct Serve {
-    /// Address to listen on; loopback only. Port 0 takes a free one
+    /// Loopback address to listen on; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8742")]
     pub listen: String,
     #[command(flatten)]
@@ -24,11 +24,12 @@ pub fn run(args: &Serve) -> Result<u8> {
     let runs = args.store.runs.display().to_string();
     session::runtime()?.block_on(serve::serve(store, address, |address| {
         let url = format!("http://{address}/");
-        let line = match args.output.json {
-            true => serde_json::json!({ "url": url, "runs": runs }).to_string(),
-            false => format!("{url} shows the runs in {runs}; end with Ctrl-C"),
+        let line = if args.output.json {
+            serde_json::json!({ "url": url, "runs": runs }).to_string()
+        } else {
+            format!("{url} shows the runs in {runs}; stop with Ctrl-C")
         };
-        // Whoever closed our output can still open the pages.
+        // Keep serving even if standard output has been closed.
         let _ = writeln!(std::io::stdout(), "{line}");
     }))?;
     Ok(exit::VALID)

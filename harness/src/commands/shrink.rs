@@ -1,10 +1,10 @@
-//! `shakedown shrink`.
+//! `shakedown shrink`: reduces an invalid run to a smaller spec that still fails.
 
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{in_words, invalid_checks};
 use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, Why, kept};
 use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
-use crate::flags::{Output, RunsFolder};
+use crate::flags::{Output, RunsFolder, heading};
 use crate::run::session;
 use crate::spec::{Span, Spec};
 use clap::Args;
@@ -13,21 +13,21 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
 pub struct Shrink {
-    /// Folder of an invalid run; shrinking it again goes on where it ended
+    /// Directory of an invalid run; shrinking it again resumes the search
     pub run: PathBuf,
-    /// A candidate is run so often at the most; default: as the failure's frequency asks for, or 3 with --least
+    /// Maximum number of runs per candidate; default: derived from the failure rate, or 3 with --least
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub repeats: Option<u32>,
-    /// A candidate must fail in so many of its repeats; default: 1 with --repeats
+    /// Minimum number of runs in which a candidate must fail; default: 1 with --repeats
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub least: Option<u32>,
-    /// Begin no run that would not end within this time
+    /// Time budget; no run is started that would exceed it
     #[arg(long = "for", value_name = "TIME", default_value = "1h")]
     pub time: Span,
     /// Also write the smaller spec to this file
-    #[arg(long, value_name = "YAML")]
+    #[arg(long, value_name = "YAML", help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
-    /// Program of the system; default: the strata that this program carries
+    /// Server program; default: the built-in strata
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
@@ -97,8 +97,8 @@ fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result
             "{}",
             match shrunk.ended {
                 Why::Smallest => "nothing smaller fails",
-                Why::TimeIsUp => "the time is up; the same command goes on from here",
-                Why::Interrupted => "interrupted; the same command goes on from here",
+                Why::TimeIsUp => "time ran out; repeat the command to continue",
+                Why::Interrupted => "interrupted; repeat the command to continue",
                 Why::NotReproduced =>
                     "the run did not fail again, so it can't be shrunk; more --repeats may help",
             }
@@ -106,12 +106,12 @@ fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result
         println!("from      {}", in_words(base));
         println!("to        {}", in_words(&shrunk.smallest));
         println!(
-            "fails in  {} of {} runs ({} runs made in all)",
+            "fails in  {} of {} runs ({} runs in total)",
             shrunk.reproduced.failed, shrunk.reproduced.runs, shrunk.runs
         );
         if shrunk.reproduced.failed > 0 {
             println!("\n{yaml}");
-            super::say(format_args!(
+            super::print_escaped(format_args!(
                 "repeat: {}",
                 crate::campaigns::command_line("test", smallest, args.binary.as_deref())
             ));

@@ -1,4 +1,4 @@
-//! `shakedown sim`: strata's whole replica on simulated disks, network and clocks, seed after seed.
+//! `shakedown sim`: runs strata's replicas on simulated disks, network and clocks, once for each seed.
 
 use crate::exit::{Failure, INVALID, Result, UNKNOWN, VALID};
 use crate::flags::Output;
@@ -19,13 +19,13 @@ pub struct Sim {
     /// Number of seeds
     #[arg(long, default_value_t = 1_000)]
     pub seeds: u64,
-    /// The first of them
+    /// First seed
     #[arg(long, default_value_t = 0)]
     pub from: u64,
-    /// Clients of this workload instead of the simulation's own; join several with +
+    /// Run this workload instead of the simulation's own clients; join several with +
     #[arg(long, value_name = "NAME", conflicts_with_all = ["bug", "bugs"])]
     pub workload: Option<String>,
-    /// Play this seed only and tell all of it
+    /// Run only this seed and print its details
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     pub seed: Option<u64>,
     /// Stop after this time, for example 5m
@@ -34,29 +34,34 @@ pub struct Sim {
     /// Stop at the first violation
     #[arg(long)]
     pub stop: bool,
-    /// Threads; one per core unless given
+    /// Number of threads; default: one per CPU
     #[arg(long)]
     pub threads: Option<usize>,
     /// Plant this bug and count the seeds until it is found (needs a build with `--features bugs`)
-    #[arg(long, value_name = "NAME", conflicts_with = "seed")]
+    #[arg(
+        long,
+        value_name = "NAME",
+        conflicts_with = "seed",
+        help_heading = "Planted bugs"
+    )]
     pub bug: Option<String>,
-    /// Plant every bug of the catalogue in turn and print the table
-    #[arg(long, conflicts_with_all = ["seed", "bug"])]
+    /// Plant every known bug in turn and print a table of the results
+    #[arg(long, conflicts_with_all = ["seed", "bug"], help_heading = "Planted bugs")]
     pub bugs: bool,
-    /// Rows of seeds per bug, each from another place on
-    #[arg(long, default_value_t = 3)]
+    /// Number of trials per bug, each with a different range of seeds
+    #[arg(long, default_value_t = 3, help_heading = "Planted bugs")]
     pub trials: u64,
-    /// Seeds per row within which a bug must be found
-    #[arg(long, default_value_t = 10_000)]
+    /// Maximum number of seeds per trial
+    #[arg(long, default_value_t = 10_000, help_heading = "Planted bugs")]
     pub limit: u64,
     /// List the planted bugs with their sources
-    #[arg(long)]
+    #[arg(long, help_heading = "Planted bugs")]
     pub list_bugs: bool,
     #[command(flatten)]
     pub output: Output,
 }
 
-/// How often progress is shown where there is no terminal.
+/// Interval between progress lines when standard error is not a terminal.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
 pub fn run(args: &Sim) -> Result<u8> {
@@ -70,23 +75,24 @@ pub fn run(args: &Sim) -> Result<u8> {
         workload(name)?;
     }
     match args.seed {
-        Some(seed) => one(args, seed),
-        None => many(args),
+        Some(seed) => run_one(args, seed),
+        None => run_many(args),
     }
 }
 
 fn workload(name: &str) -> Result<Box<dyn workloads::Workload>> {
     let workload =
         workloads::by_name(name).map_err(|error| Failure::usage(format!("workload: {error}")))?;
-    match workload.blocks().contains(&workloads::keys::WATCH) {
-        true => Err(Failure::usage(
+    if workload.blocks().contains(&workloads::keys::WATCH) {
+        Err(Failure::usage(
             "workload: watch: strata has no subscriptions",
-        )),
-        false => Ok(workload),
+        ))
+    } else {
+        Ok(workload)
     }
 }
 
-/// Plays one seed, with the clients of the workload if one is named.
+/// Simulates one seed, with the workload's clients if `--workload` is given.
 fn play(args: &Sim, seed: u64) -> Report {
     let options = Options::of(seed);
     match args.workload.as_deref().map(workload) {
@@ -94,7 +100,7 @@ fn play(args: &Sim, seed: u64) -> Report {
             let load = Simulated::new(workload, seed, options.clients);
             sim::run_with(seed, &options, Box::new(load))
         }
-        // A name that is not known was refused before.
+        // An unknown workload name has already been rejected.
         Some(Err(_)) | None => sim::run(seed, &options),
     }
 }
@@ -103,8 +109,8 @@ fn threads(args: &Sim) -> usize {
     args.threads.unwrap_or_else(super::cores).max(1)
 }
 
-/// Plays one seed and tells all of it.
-fn one(args: &Sim, seed: u64) -> Result<u8> {
+/// Simulates one seed and prints its details.
+fn run_one(args: &Sim, seed: u64) -> Result<u8> {
     let began = Instant::now();
     let options = Options::of(seed);
     let report = play(args, seed);
@@ -126,7 +132,7 @@ fn one(args: &Sim, seed: u64) -> Result<u8> {
         );
         match &report.violation {
             None if report.undecided => println!("not decided by the checkers"),
-            None => println!("holds"),
+            None => println!("no violation"),
             Some(violation) => println!("VIOLATION at {simulated:.3} s: {violation}"),
         }
     })?;
@@ -137,7 +143,7 @@ fn one(args: &Sim, seed: u64) -> Result<u8> {
     })
 }
 
-fn many(args: &Sim) -> Result<u8> {
+fn run_many(args: &Sim) -> Result<u8> {
     if args.seeds == 0 {
         return Err(Failure::usage("--seeds must be at least 1"));
     }
@@ -181,7 +187,8 @@ fn many(args: &Sim) -> Result<u8> {
         eprintln!();
     }
     let document = document(args, &summary);
-    args.output.print_line(&document, || tell(args, &summary))?;
+    args.output
+        .print_line(&document, || print_summary(args, &summary))?;
     Ok(if !summary.violations.is_empty() {
         INVALID
     } else if summary.undecided > 0 {
@@ -191,7 +198,7 @@ fn many(args: &Sim) -> Result<u8> {
     })
 }
 
-/// Seeds played in a second, and seconds simulated in one.
+/// Returns the seeds per second, and the simulated seconds per real second.
 fn speed(summary: &Summary) -> (f64, f64) {
     let seconds = summary.elapsed.as_secs_f64();
     let simulated = summary.simulated.as_secs_f64();
@@ -215,7 +222,7 @@ fn document(args: &Sim, summary: &Summary) -> Value {
     })
 }
 
-fn tell(args: &Sim, summary: &Summary) {
+fn print_summary(args: &Sim, summary: &Summary) {
     let (rate, ratio) = speed(summary);
     print!("{}", summary.coverage);
     println!(
@@ -274,11 +281,11 @@ fn hunt(args: &Sim) -> Result<u8> {
         }
     };
     let never = AtomicBool::new(false);
-    let mut hunts: Vec<(&PlantedBug, Detection)> = Vec::new();
+    let mut detections: Vec<(&PlantedBug, Detection)> = Vec::new();
     for entry in wanted {
         let hunt = campaign::detect(entry, args.trials.max(1), args.limit, &never).ok_or_else(|| {
             Failure::usage(
-                "this build has no planted bugs; `cargo run --release -p harness --features bugs -- sim --bugs` has",
+                "this build has no planted bugs; use `cargo run --release -p harness --features bugs -- sim --bugs`",
             )
         })?;
         eprintln!(
@@ -287,9 +294,9 @@ fn hunt(args: &Sim) -> Result<u8> {
             hunt.found(),
             hunt.trials.len()
         );
-        hunts.push((entry, hunt));
+        detections.push((entry, hunt));
     }
-    let rows = hunts.iter().map(|(entry, hunt)| {
+    let rows = detections.iter().map(|(entry, hunt)| {
         json!({
             "bug": entry.name, "trials": hunt.trials.len(), "found": hunt.found(),
             "median_seeds": hunt.median().map(|median| median.0),
@@ -301,7 +308,7 @@ fn hunt(args: &Sim) -> Result<u8> {
     args.output.print_line(&Vec::from_iter(rows), || {
         println!("| bug | what is wrong | published as | found | median seeds | median seconds |");
         println!("|---|---|---|---|---|---|");
-        for (entry, hunt) in &hunts {
+        for (entry, hunt) in &detections {
             let (seeds, seconds) = hunt.median().map_or(
                 (format!("> {}", args.limit), "-".to_owned()),
                 |(seeds, seconds)| (seeds.to_string(), format!("{seconds:.2}")),
@@ -315,13 +322,13 @@ fn hunt(args: &Sim) -> Result<u8> {
                 hunt.trials.len()
             );
         }
-        if let [(_, hunt)] = hunts.as_slice()
+        if let [(_, hunt)] = detections.as_slice()
             && let Some((seed, said)) = &hunt.said
         {
             println!("\nseed {seed}: {said}");
         }
     })?;
-    let all = hunts
+    let all = detections
         .iter()
         .all(|(_, hunt)| hunt.found() == hunt.trials.len());
     Ok(if all { VALID } else { UNKNOWN })

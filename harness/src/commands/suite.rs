@@ -1,4 +1,5 @@
-//! `shakedown suite`.
+//! `shakedown suite`: runs the tests of a suite file. One execution of a suite is a suite run, called `Night` in the
+//! code.
 
 use crate::campaigns::part::Part;
 use crate::campaigns::suite::runner::Done;
@@ -7,7 +8,7 @@ use crate::campaigns::suite::spec::Overrides;
 use crate::campaigns::suite::{self, Copies, Suite, github};
 use crate::campaigns::{same_program, stamp};
 use crate::exit::{self, At as _, Failure, Result};
-use crate::flags::{Output, Pages, RunsFolder};
+use crate::flags::{Output, Pages, RunsFolder, heading};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
@@ -22,61 +23,63 @@ use std::time::Duration;
 pub struct SuiteArgs {
     /// YAML file with the tests
     pub spec: PathBuf,
-    /// Print what would run, with how long it takes, and end
+    /// Print the planned runs and their estimated duration, and exit
     #[arg(long)]
     pub plan: bool,
-    /// Print which tests are failing, since when and why, and end
+    /// Print which tests have been failing in recent suite runs, since when and why, and exit
     #[arg(long, conflicts_with_all = ["plan", "resume", "junit"])]
     pub nights: bool,
-    /// Print how often each known bug was found and its control was valid, over all nights, and end
+    /// Print how often each known bug was found and its control passed, over all suite runs, and exit
     #[arg(long, conflicts_with_all = ["plan", "nights", "resume", "junit"])]
     pub board: bool,
-    /// Folder with the releases that tests name, each as SYSTEM-RELEASE
+    /// Directory with the releases that the tests name, each as SYSTEM-RELEASE
     #[arg(
         long,
         value_name = "DIR",
         env = "SHAKEDOWN_RELEASES",
-        default_value = "releases"
+        default_value = "releases",
+        help_heading = heading::SYSTEM
     )]
     pub releases: PathBuf,
-    /// Runs of each test; default: what the suite says
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    /// Number of runs of each test; default: from the suite file
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = "Selection")]
     pub repeats: Option<u32>,
-    /// Go on with the newest night of the suite if it did not finish
+    /// Resume the newest suite run if it did not finish
     #[arg(long)]
     pub resume: bool,
-    /// Run what has been run least until this time is used up, for example 6h
-    #[arg(long = "for", value_name = "TIME")]
+    /// Time budget, for example 6h; the tests with the fewest runs so far go first
+    #[arg(long = "for", value_name = "TIME", help_heading = "Selection")]
     pub time: Option<Span>,
-    /// Run a seed with a violation so often again, to state how often it fails; default: what the suite says
-    #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000))]
+    /// Number of reruns of a failing seed, to measure its failure rate; default: from the suite file
+    #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000), help_heading = "After a violation")]
     pub reruns: Option<u32>,
-    /// Time for making violations small, 0s: none; default: what the suite says, else a quarter of --for, else 10m
-    #[arg(long, value_name = "TIME")]
+    /// Time budget for shrinking violations, 0s for none; default: from the suite file, else a quarter of --for, else
+    /// 10m
+    #[arg(long, value_name = "TIME", help_heading = "After a violation")]
     pub shrink: Option<Span>,
-    /// Keep the servers' data of runs that did not pass; their logs stay in any case
-    #[arg(long)]
+    /// Keep the servers' data of runs that did not pass; logs are always kept
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub keep_data: bool,
-    /// What the seeds of tests without seeds of their own come from
-    #[arg(long)]
+    /// Base seed for tests that do not list their own seeds
+    #[arg(long, help_heading = "Selection")]
     pub seed: Option<u64>,
-    /// Only the test of this name, with its control; may be repeated
-    #[arg(long, value_name = "TEST")]
+    /// Run only this test and its control; may be repeated
+    #[arg(long, value_name = "TEST", help_heading = "Selection")]
     pub only: Vec<String>,
-    /// Only this part of the tests, as 2/8: for several machines, whose results `shakedown merge` puts together
-    #[arg(long, value_name = "PART/PARTS")]
+    /// Run only this part of the tests, for example 2/8; `shakedown merge` combines the parts
+    #[arg(long, value_name = "PART/PARTS", help_heading = "Selection")]
     pub part: Option<Part>,
-    /// Where to run: auto, netns or loopback
-    #[arg(long)]
+    /// Environment: auto, netns or loopback
+    #[arg(long, help_heading = heading::SYSTEM)]
     pub env: Option<String>,
     /// A setting of the system for every test; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SYSTEM)]
     pub settings: Vec<String>,
-    /// Program of the system; default: the strata that this program carries
-    #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
+    /// Server program; default: the built-in strata
+    #[arg(long, value_name = "PATH", env = "STRATA_BIN", help_heading = heading::SYSTEM)]
     pub binary: Option<PathBuf>,
-    /// Also write the JUnit file here, from the beginning of the night on
-    #[arg(long, value_name = "FILE")]
+    /// Also write the JUnit report to this file, starting when the suite run begins
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
     #[command(flatten)]
     pub pages: Pages,
@@ -112,7 +115,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             &suite,
             &SuiteFolder::path_of(&args.store.runs, &suite.name),
         )?;
-        super::tell(
+        super::print_result(
             &board.document(&args.spec),
             &board,
             (args.output, &args.pages),
@@ -122,8 +125,8 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     }
     if args.nights {
         let all = suite::latest_nights(&SuiteFolder::path_of(&args.store.runs, &suite.name))?;
-        let said = nights::document(&suite.name, &all, Links::Nowhere);
-        super::tell(&said, &all, (args.output, &args.pages), None)?;
+        let report_document = nights::document(&suite.name, &all, Links::Nowhere);
+        super::print_result(&report_document, &all, (args.output, &args.pages), None)?;
         return Ok(exit::VALID);
     }
     let checked = suite.check(args.binary.as_ref(), &args.spec.display().to_string())?;
@@ -132,20 +135,20 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         return print_plan(args, &suite);
     }
     session::within(&checked, args.output.quiet, async |session| {
-        let place = suite::open(&args.store.runs, &suite.name)?;
-        let history = place.history().map_err(unread)?;
-        let corpus = place.corpus(&history).map_err(unread)?;
-        // The tests of a board have programs of their own, which their runs record.
+        let suite_dir = suite::open(&args.store.runs, &suite.name)?;
+        let history = suite_dir.history().map_err(read_failure)?;
+        let corpus = suite_dir.corpus(&history).map_err(read_failure)?;
+        // Tests of known bugs and of specific releases have their own programs, which their runs record.
         let is_shared = suite
             .tests
             .iter()
             .all(|test| test.release.is_none() && test.known.is_none());
         let program = checked.program()?.filter(|_| is_shared);
-        let (night, plan) = night(args, &suite, &place, &history, &corpus, program)?;
-        let mut remarks = dropped(&corpus.failing, &suite, args);
+        let (night, plan) = resume_or_start(args, &suite, &suite_dir, &history, &corpus, program)?;
+        let mut remarks = orphaned_seed_remarks(&corpus.failing, &suite, args);
         remarks.extend(suite.left_out.iter().cloned());
         session.progress().note(&format!(
-            "suite {}, seed {}, night {}; if this is interrupted: {}",
+            "suite {}, seed {}, directory {}; to resume after an interruption: {}",
             suite.name,
             plan.seed,
             night.path().display(),
@@ -168,13 +171,13 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             history,
         } = runner.run(session).await?;
         session.progress().finish();
-        let said = suite::conclude(&night, &mut summary, &history)?;
+        let report_document = suite::conclude(&night, &mut summary, &history)?;
         if let Some(path) = &args.junit {
             std::fs::write(path, junit::render(&summary)).usage_at(path)?;
         }
-        github::tell(&summary, &said)?;
-        super::tell(
-            &said,
+        github::tell(&summary, &report_document)?;
+        super::print_result(
+            &report_document,
             &summary,
             (args.output, &args.pages),
             Some(&night.report()),
@@ -183,27 +186,27 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     })
 }
 
-/// The night to go on with, or a new one.
-fn night(
+/// Returns the suite run to resume, or starts a new one.
+fn resume_or_start(
     args: &SuiteArgs,
     suite: &Suite,
-    place: &SuiteFolder,
+    suite_dir: &SuiteFolder,
     history: &History,
     corpus: &Corpus,
     program: Option<Program>,
 ) -> Result<(Night, Plan)> {
     if args.resume
-        && let Some((night, plan)) = place.unfinished().map_err(unread)?
+        && let Some((night, plan)) = suite_dir.unfinished().map_err(read_failure)?
     {
-        let remedy = "leave --resume out to begin a new night";
+        let remedy = "omit --resume to start a new suite run";
         same_program(night.path(), &plan.program, &program, remedy)?;
-        same(suite, args, &plan, &night)?;
+        check_unchanged(suite, args, &plan, &night)?;
         return Ok((night, plan));
     }
     let seed = args.seed.or(suite.seed);
     let seed = seed.unwrap_or_else(prepare::fresh_seed);
     let now = jiff::Timestamp::now();
-    let night = place.begin(&stamp(now))?;
+    let night = suite_dir.begin(&stamp(now))?;
     let plan = Plan {
         night: night.name(),
         started: now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
@@ -213,36 +216,39 @@ fn night(
         program,
         ..runner::plan(suite, seed, &corpus.failing, &history.runs)?
     };
-    // There before anything runs.
+    // Write the plan before any test runs, so that the suite run can be resumed.
     night.settle(&plan)?;
     Ok((night, plan))
 }
 
-/// Seeds that failed in tests that the suite has no longer must not be forgotten in silence.
-fn dropped(failing: &[Failing], suite: &Suite, args: &SuiteArgs) -> Vec<String> {
+/// Returns a remark if failing seeds belong to tests that were removed from the suite, so that they are not silently
+/// forgotten.
+fn orphaned_seed_remarks(failing: &[Failing], suite: &Suite, args: &SuiteArgs) -> Vec<String> {
     let known = |name: &str| suite.tests.iter().any(|test| test.name() == name);
     let names = failing.iter().map(|failing| failing.test.as_str());
     let names: BTreeSet<&str> = names.filter(|name| !known(name)).collect();
-    // With --only and --part, others are left out on purpose.
-    match names.is_empty() || !args.only.is_empty() || args.part.is_some() {
-        true => Vec::new(),
-        false => vec![format!(
-            "Seeds that failed belong to tests that the suite has no longer: {}.",
+    // With --only and --part, the other tests are excluded on purpose.
+    if names.is_empty() || !args.only.is_empty() || args.part.is_some() {
+        Vec::new()
+    } else {
+        vec![format!(
+            "Some failing seeds belong to tests that are no longer in the suite: {}.",
             Vec::from_iter(names).join(", ")
-        )],
+        )]
     }
 }
 
-/// A record that can't be understood was changed by hand; what can't be read is the machine's matter.
-fn unread(error: folder::Error) -> Failure {
+/// Classifies a read error. A malformed record was edited by hand and is a usage error; anything else is a harness
+/// failure.
+fn read_failure(error: folder::Error) -> Failure {
     match error {
         folder::Error::Line { .. } | folder::Error::Document { .. } => Failure::usage(error),
         other => other.into(),
     }
 }
 
-/// A night goes on only with the tests that it began with.
-fn same(suite: &Suite, args: &SuiteArgs, begun: &Plan, night: &Night) -> Result<()> {
+/// Checks that a resumed suite run has the same seed, budget and tests that it started with.
+fn check_unchanged(suite: &Suite, args: &SuiteArgs, begun: &Plan, night: &Night) -> Result<()> {
     let now = runner::plan(suite, begun.seed, &[], &[])?;
     let tests = |plan: &Plan| {
         let tests = plan.tests.clone().into_iter();
@@ -251,20 +257,20 @@ fn same(suite: &Suite, args: &SuiteArgs, begun: &Plan, night: &Night) -> Result<
     let seed = args.seed.or(suite.seed);
     let differs = match () {
         () if seed.is_some_and(|seed| seed != begun.seed) => "the seed",
-        () if args.time.is_some() != begun.budget_s.is_some() => "a budget by --for",
+        () if args.time.is_some() != begun.budget_s.is_some() => "the use of --for",
         () if tests(&now) != tests(begun) => "the suite",
         () => return Ok(()),
     };
     Err(Failure::usage(format!(
-        "--resume: {differs} is not what {} began with; leave --resume out to begin a new night",
+        "--resume: {differs} has changed since {} started; omit --resume to start a new suite run",
         night.path().display()
     )))
 }
 
 fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
     let seed = args.seed.or(suite.seed);
-    let place = SuiteFolder::path_of(&args.store.runs, &suite.name);
-    let (failing, history) = peek(&place).map_err(unread)?;
+    let suite_dir = SuiteFolder::path_of(&args.store.runs, &suite.name);
+    let (failing, history) = peek(&suite_dir).map_err(read_failure)?;
     let drawn = seed.unwrap_or_else(prepare::fresh_seed);
     let mut plan = runner::plan(suite, drawn, &failing, &history)?;
     plan.budget_s = args.time.map(|time| time.0.as_secs());
@@ -274,7 +280,7 @@ fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
         let tests = plan.tests.iter();
         let all: f64 = tests.map(|test| runs(test) as f64 * test.takes_s).sum();
         match args.time {
-            Some(time) => println!("chosen by what was run least, for {time}"),
+            Some(time) => println!("tests with the fewest runs so far go first, for {time}"),
             None => println!(
                 "{} runs, about {}; a violation adds {} reruns of its seed, and the time to shrink it",
                 plan.tests.iter().map(runs).sum::<usize>(),
@@ -283,13 +289,13 @@ fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
             ),
         }
         if seed.is_none() {
-            println!("seeds are others every night; --seed {drawn} gives these");
+            println!("each suite run draws new seeds; use --seed {drawn} to get these");
         }
     })?;
     Ok(exit::VALID)
 }
 
-/// By the contract, the worst of several wins: 255, 1, 3, 2, 0.
+/// Returns the exit code for an outcome. The order of precedence is 255, 1, 3, 2, 0.
 pub(super) fn code_of(outcome: Outcome) -> u8 {
     match outcome {
         Outcome::Valid => exit::VALID,
@@ -305,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_outcome_has_the_code_of_the_contract() {
+    fn each_outcome_has_its_documented_exit_code() {
         let codes = [
             Outcome::Broken,
             Outcome::Invalid,

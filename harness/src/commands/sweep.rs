@@ -210,14 +210,14 @@ fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Res
         for point in &grid.points {
             let cell = &point.cell;
             let title = grid::title(cell.scenario, &cell.settings);
-            super::say(format_args!(
+            super::print_escaped(format_args!(
                 "{:>4}  {title:<50} {} runs",
                 cell.number,
                 point.runs()
             ));
         }
         for line in &grid.left_out {
-            super::say(format_args!("left out: {line}"));
+            super::print_escaped(format_args!("left out: {line}"));
         }
         println!(
             "{} cells, {} runs and {} for calibration, about {}",
@@ -252,7 +252,7 @@ pub(super) fn report(
     store.write("results.json", &serde_json::to_string_pretty(&document)?)?;
     store.write("report.html", &said.html())?;
     store.write("report.md", &said.markdown())?;
-    super::tell(&said, &document, (output, pages), Some(&store.report()))?;
+    super::print_result(&said, &document, (output, pages), Some(&store.report()))?;
     Ok(code(&sweep, &findings, ended))
 }
 

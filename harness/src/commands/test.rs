@@ -1,7 +1,7 @@
-//! `shakedown test`.
+//! `shakedown test`: builds a spec from a file and flags, and runs it.
 
 use crate::exit::{Failure, Result, VALID, code_of};
-use crate::flags::{CheckLimits, Deployment, Output, Pages, RunsFolder, override_with};
+use crate::flags::{CheckLimits, Deployment, Output, Pages, RunsFolder, heading, override_with};
 use crate::run::{prepare, session};
 use crate::spec::{Span, Spec};
 use checker::Validity;
@@ -12,64 +12,64 @@ use std::path::PathBuf;
 pub struct Test {
     /// YAML file with settings; flags override it
     pub spec: Option<PathBuf>,
-    /// Folder name below the run store
+    /// Name of the test, and of its subdirectory in the runs directory
     #[arg(long)]
     pub name: Option<String>,
     #[command(flatten)]
     pub deployment: Deployment,
-    /// Workloads, separated by commas, with options: bank:accounts=4 (see `shakedown list`)
-    #[arg(long, value_delimiter = ',')]
+    /// Comma-separated workloads with options, for example bank:accounts=4 (see `shakedown list`)
+    #[arg(long, value_delimiter = ',', help_heading = heading::LOAD)]
     pub workload: Option<Vec<String>>,
-    /// Kinds of fault, separated by commas; `none` breaks nothing
-    #[arg(long, value_delimiter = ',')]
+    /// Comma-separated kinds of fault; `none` injects no faults
+    #[arg(long, value_delimiter = ',', help_heading = heading::FAULTS)]
     pub nemesis: Option<Vec<String>>,
-    /// Draw up to so many faults that are in force at a time
-    #[arg(long, value_name = "N")]
+    /// Maximum number of random faults that are active at the same time
+    #[arg(long, value_name = "N", help_heading = heading::FAULTS)]
     pub overlap: Option<usize>,
     /// Length of the main phase, for example 60s
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     pub time: Option<Span>,
-    /// Make faults and the pauses between them so many times as long, for stores that are slow to notice them
-    #[arg(long, value_name = "TIMES")]
+    /// Multiply the durations of faults and pauses by this factor, for stores that detect failures slowly
+    #[arg(long, value_name = "FACTOR", help_heading = heading::FAULTS)]
     pub stretch: Option<u32>,
-    /// Operations per second to aim at
-    #[arg(long)]
+    /// Target rate, in operations per second
+    #[arg(long, help_heading = heading::LOAD)]
     pub rate: Option<u64>,
-    /// Number of history clients
-    #[arg(long)]
+    /// Number of clients
+    #[arg(long, help_heading = heading::LOAD)]
     pub clients: Option<usize>,
-    /// Operations that must have succeeded: with fewer the run is unknown
-    #[arg(long)]
+    /// Minimum number of successful operations; with fewer, the verdict is unknown
+    #[arg(long, help_heading = heading::CHECKING)]
     pub min_ops: Option<u64>,
-    /// Limit of one operation
-    #[arg(long)]
+    /// Timeout of each operation
+    #[arg(long, help_heading = heading::LOAD)]
     pub deadline: Option<Span>,
     /// Time without faults before the final reads
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     pub quiet_period: Option<Span>,
-    /// Fixes operations, keys and the plan of faults; printed and stored in any case
+    /// Random seed for operations, keys and faults; it is always printed and stored
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Run so many times, with seeds counting up
+    /// Number of runs, with consecutive seeds
     #[arg(long, default_value_t = 1)]
     pub count: u32,
-    /// End the load at the first violation: some are found while it goes on
-    #[arg(long)]
+    /// Stop the load as soon as a violation is detected during the run
+    #[arg(long, help_heading = heading::CHECKING)]
     pub fail_fast: bool,
-    /// Do the store's upkeep, such as compaction, before and during the load
-    #[arg(long)]
+    /// Run the store's maintenance tasks, such as compaction, before and during the load
+    #[arg(long, help_heading = heading::LOAD)]
     pub upkeep: bool,
-    /// Change the servers to the release in this folder one by one under load, and back
-    #[arg(long, value_name = "DIR")]
+    /// Do a rolling upgrade under load to the release in this directory, and roll it back
+    #[arg(long, value_name = "DIR", help_heading = heading::FAULTS)]
     pub upgrade_to: Option<PathBuf>,
-    /// With --upgrade-to: don't go back to the old release
-    #[arg(long)]
+    /// With --upgrade-to: do not roll back to the old release
+    #[arg(long, help_heading = heading::FAULTS)]
     pub upgrade_once: bool,
-    /// Print the plan of faults and end
+    /// Print the fault plan and exit
     #[arg(long)]
     pub plan: bool,
-    /// Program of the system; default: the strata that this program carries
-    #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
+    /// Server program; default: the built-in strata
+    #[arg(long, value_name = "PATH", env = "STRATA_BIN", help_heading = heading::SYSTEM)]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
     pub limits: CheckLimits,
@@ -82,7 +82,7 @@ pub struct Test {
 }
 
 impl Test {
-    /// The spec file, or the default, with the flags applied.
+    /// Returns the spec from the file, or the default spec, with the flags applied.
     pub fn resolve(&self) -> Result<Spec> {
         let mut spec = match &self.spec {
             Some(path) => Spec::read(path)?,
@@ -117,18 +117,20 @@ impl Test {
             return Err(Failure::usage("--count 0: at least one run is needed"));
         }
         spec.validate()
-            .map_err(|failure| self.placed(failure, Spec::validate))?;
+            .map_err(|failure| self.with_location(failure, Spec::validate))?;
         Ok(spec)
     }
 
-    /// Adds its place in the spec file to an error that the file has by itself, without the flags.
-    fn placed(&self, failure: Failure, check: impl Fn(&Spec) -> Result<()>) -> Failure {
+    /// Adds the location in the spec file to an error, if the file causes the same error without the flags.
+    fn with_location(&self, failure: Failure, check: impl Fn(&Spec) -> Result<()>) -> Failure {
         let Some(path) = &self.spec else {
             return failure;
         };
         let problem = failure.to_string();
         match Spec::read(path).and_then(|spec| check(&spec)) {
-            Err(alone) if alone.to_string() == problem => crate::spec::placed(path, &problem),
+            Err(alone) if alone.to_string() == problem => {
+                crate::spec::with_location(path, &problem)
+            }
             _ => failure,
         }
     }
@@ -137,8 +139,8 @@ impl Test {
 pub fn run(args: &Test) -> Result<u8> {
     let spec = args.resolve()?;
     let check = |spec: &Spec| prepare::check(spec.clone(), args.binary.clone());
-    let checked =
-        check(&spec).map_err(|failure| args.placed(failure, |spec| check(spec).map(drop)))?;
+    let checked = check(&spec)
+        .map_err(|failure| args.with_location(failure, |spec| check(spec).map(drop)))?;
     let tell_differences = || {
         if let Some(path) = &args.spec {
             checked.tell_differences(path);
@@ -164,7 +166,7 @@ pub fn run(args: &Test) -> Result<u8> {
                 .run(spec.clone(), seed, args.binary.clone(), &args.store.runs)
                 .await?;
             session.progress().finish();
-            super::tell_run(&judged, args.output, &args.pages)?;
+            super::print_run_result(&judged, args.output, &args.pages)?;
             worst = worst.max(judged.results.valid);
             if session.interrupt().happened() {
                 break;

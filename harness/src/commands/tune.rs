@@ -401,7 +401,7 @@ fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
     let said = tune::document(&tuning, &answer);
     store.write("report.html", &said.html())?;
     let told = (args.output, &args.pages);
-    super::tell(&said, &document, told, Some(&store.report()))?;
+    super::print_result(&said, &document, told, Some(&store.report()))?;
     Ok(match answer.outcome {
         _ if !answer.violations.is_empty() => exit::INVALID,
         Outcome::Found | Outcome::Indifferent => exit::VALID,

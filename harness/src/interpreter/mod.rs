@@ -1,9 +1,9 @@
-//! Turns a generator into a history: hands operations to workers and records what comes back.
+//! Turns a generator into a history: dispatches operations to workers and records their outcomes.
 //!
-//! One scheduler owns the generator and the [`Recorder`]; each worker owns a [`Client`] and performs one
-//! operation at a time (a closed loop). Completions are taken before new operations are asked for:
-//! the other way round would make operations look concurrent that were not. An invocation is recorded
-//! before it is handed over, so that an operation that took effect is always in the history.
+//! One scheduler owns the generator and the [`Recorder`]. Each worker owns a [`Client`] and performs one operation at a
+//! time (a closed loop). Completions are recorded before new operations are generated, because the opposite order would
+//! make sequential operations look concurrent. An invocation is recorded before it is dispatched, so an operation that
+//! took effect is always in the history.
 //!
 //! Generators run in virtual time in their own tests; here time is the monotonic clock of the run.
 
@@ -28,7 +28,7 @@ pub struct Counts {
     pub info: u64,
 }
 
-/// Something the nemesis did, on its way into the history.
+/// A nemesis action to be recorded in the history.
 #[derive(Clone, Debug)]
 pub struct NemesisNote {
     pub time: u64,
@@ -41,19 +41,19 @@ pub struct Interpreter {
     clock: Clock,
     workers: Vec<worker::Handle>,
     completions: mpsc::UnboundedReceiver<worker::Completion>,
-    /// For workers that are added.
+    /// Cloned for each worker that is added.
     sender: mpsc::UnboundedSender<worker::Completion>,
     notes: mpsc::UnboundedReceiver<NemesisNote>,
-    /// The process that each worker runs now.
+    /// The current process of each worker.
     processes: Vec<ProcessId>,
     free: Vec<ProcessId>,
-    /// Invoked and not completed, by worker.
+    /// The operation that each worker has in flight.
     open: Vec<Option<Op>>,
     in_flight: usize,
     counts: watch::Sender<Counts>,
 }
 
-/// What is to be performed, and where it is written down.
+/// The source of operations and the recorder of their events.
 struct Script<'a> {
     generator: &'a mut dyn Generator,
     recorder: &'a mut Recorder,
@@ -68,7 +68,7 @@ impl Script<'_> {
 }
 
 impl Interpreter {
-    /// One worker per client. `deadline` bounds each operation.
+    /// Creates one worker per client. `deadline` is the timeout of each operation.
     pub fn new(
         clock: Clock,
         clients: Vec<Box<dyn Client>>,
@@ -92,8 +92,8 @@ impl Interpreter {
         interpreter
     }
 
-    /// Adds workers, between two generators. A process's number tells its worker, so all go on as new processes; returns the
-    /// first of them.
+    /// Adds workers between two calls of [`Self::run`]. A process's worker is its id modulo the number of workers, so
+    /// every worker continues under a new process id. Returns the first of the new ids.
     pub fn add(&mut self, clients: Vec<Box<dyn Client>>, deadline: Duration) -> u64 {
         let mut free: Vec<usize> = self.free.iter().map(|free| self.thread(*free)).collect();
         for client in clients {
@@ -111,13 +111,13 @@ impl Interpreter {
         first
     }
 
-    /// Follows the counts as they grow.
+    /// Subscribes to the counts of completed operations.
     pub fn counts(&self) -> watch::Receiver<Counts> {
         self.counts.subscribe()
     }
 
-    /// Runs a generator until it is done or `stop` becomes true, then waits for what is in flight (each
-    /// operation has its deadline, so the wait is bounded).
+    /// Runs a generator until it is done or `stop` becomes true, then waits for the operations in flight. Each has a
+    /// timeout, so the wait is bounded.
     pub async fn run(
         &mut self,
         generator: &mut dyn Generator,
@@ -135,7 +135,7 @@ impl Interpreter {
                 generating = false;
             }
             let next = if generating {
-                self.ask(script.generator)
+                self.next_op(script.generator)
             } else {
                 Next::Done
             };
@@ -153,7 +153,7 @@ impl Interpreter {
         script.recorder.flush()
     }
 
-    fn ask(&mut self, generator: &mut dyn Generator) -> Next {
+    fn next_op(&mut self, generator: &mut dyn Generator) -> Next {
         let context = Context {
             time: self.clock.now(),
             free: &self.free,
@@ -178,7 +178,7 @@ impl Interpreter {
         self.workers[thread].invoke(op)
     }
 
-    /// Waits for a completion, a note, the moment `until`, or `stop`.
+    /// Waits for a completion, a nemesis note, the time `until`, or `stop`.
     async fn wait(
         &mut self,
         until: Option<u64>,
@@ -193,7 +193,7 @@ impl Interpreter {
                 Some(stop) => stop.changed().await.is_ok(),
                 None => false,
             };
-            // A closed channel means that nobody can ask to stop any more.
+            // If the channel is closed, no stop can be requested any more.
             if !changed {
                 std::future::pending().await
             }
@@ -208,9 +208,10 @@ impl Interpreter {
             () = stopped => {}
             () = tokio::time::sleep_until(wake.unwrap_or_else(far_future)), if wake.is_some() => {}
         }
-        match due.is_some_and(|due| due <= tokio::time::Instant::now()) {
-            true => script.recorder.keep_up(),
-            false => Ok(()),
+        if due.is_some_and(|due| due <= tokio::time::Instant::now()) {
+            script.recorder.keep_up()
+        } else {
+            Ok(())
         }
     }
 
@@ -230,7 +231,7 @@ impl Interpreter {
                 thread,
                 time,
                 outcome,
-                resting,
+                backing_off,
             } => {
                 let op = self.open[thread]
                     .take()
@@ -247,12 +248,12 @@ impl Interpreter {
                     self.processes[thread] = ProcessId(process.0 + self.workers.len() as u64);
                 }
                 self.in_flight -= 1;
-                if !resting {
+                if !backing_off {
                     self.free.push(self.processes[thread]);
                 }
                 script.record(time, process, phase, op)?;
             }
-            worker::Completion::Rested { thread } => self.free.push(self.processes[thread]),
+            worker::Completion::BackoffEnded { thread } => self.free.push(self.processes[thread]),
         }
         Ok(())
     }

@@ -1,8 +1,9 @@
-//! Writes the history while it happens.
+//! Writes the history to disk during the run.
 //!
-//! The scheduler encodes events into blocks; a thread of its own writes the blocks to `history.jsonl`, so that a
-//! slow disk delays no operation. What was recorded leaves when it fills a block or is [`FLUSH_EVERY`] old, also where
-//! nothing more happens ([`Recorder::due`]): what a killed harness loses is at most that. The history in memory is for the judging that follows.
+//! The scheduler encodes events into blocks, and a separate thread writes them to `history.jsonl`, so a slow disk does
+//! not delay operations. A block is flushed when it is full or [`FLUSH_EVERY`] old, even if no further event arrives
+//! ([`Recorder::due`]). That bounds what is lost if the harness is killed. The history is also kept in memory and
+//! returned at the end.
 
 use super::NemesisNote;
 use crate::exit::{Failure, Result};
@@ -16,13 +17,13 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-const BLOCK: usize = 64 << 10;
+const BLOCK_BYTES: usize = 64 << 10;
 const FLUSH_EVERY: Duration = Duration::from_millis(200);
-/// Blocks that may wait for the disk before the scheduler has to.
-const BLOCKS_WAITING: usize = 256;
+/// Maximum number of blocks queued for the disk before the scheduler blocks.
+const MAX_QUEUED_BLOCKS: usize = 256;
 
-/// Takes the events as they come, until it answers with false that nobody judges any more.
-type Judge = Box<dyn Fn(&Event) -> bool + Send>;
+/// Receives each event for online checking. It returns false to unsubscribe.
+type Subscriber = Box<dyn Fn(&Event) -> bool + Send>;
 
 pub struct Recorder {
     history: History,
@@ -31,22 +32,24 @@ pub struct Recorder {
     path: PathBuf,
     last_time: u64,
     next_index: u64,
-    /// When what waits here must leave; none: nothing waits.
+    /// When the buffered events must be flushed, or `None` if there are none.
     due: Option<Instant>,
-    judged_by: Option<Judge>,
+    judged_by: Option<Subscriber>,
 }
 
 impl Recorder {
-    /// Creates the file; its header is on disk when this returns.
+    /// Creates the file, starts the writer thread, and sends it the header.
     pub fn create(path: &Path, header: Header) -> Result<Self> {
         let file = File::create(path).map_err(|error| at(path, error))?;
-        let (blocks, queue) = sync_channel(BLOCKS_WAITING);
+        let (blocks, queue) = sync_channel(MAX_QUEUED_BLOCKS);
         let thread = std::thread::Builder::new()
             .name("history".into())
             .spawn(move || write_blocks(file, &queue))
-            .map_err(|error| Failure::harness(format!("no thread for the history: {error}")))?;
+            .map_err(|error| {
+                Failure::harness(format!("cannot start the history writer thread: {error}"))
+            })?;
         let blocks = Blocks {
-            block: Vec::with_capacity(BLOCK),
+            block: Vec::with_capacity(BLOCK_BYTES),
             blocks,
         };
         let history = History {
@@ -68,13 +71,13 @@ impl Recorder {
         Ok(recorder)
     }
 
-    /// Hands every event on, from now on, until it is answered with false.
+    /// Passes every further client event to `take`, until it returns false.
     pub fn judged_by(&mut self, take: impl Fn(&Event) -> bool + Send + 'static) {
         self.judged_by = Some(Box::new(take));
     }
 
-    /// Appends a client's event. Times never run backwards: an event that was timed by a worker before
-    /// another was recorded gets the other's time.
+    /// Appends a client's event. Times never decrease: if the event's time is earlier than that of the previous event,
+    /// it gets the previous event's time.
     pub fn event(&mut self, time: u64, process: ProcessId, phase: Phase, op: Op) -> Result<Event> {
         let (index, time) = self.stamp(time);
         let event = Event {
@@ -86,7 +89,7 @@ impl Recorder {
         };
         let written = self.writer.append(&event);
         written.or_else(|error| self.failed(error))?;
-        // Who does not listen any more has judged, or given up.
+        // The online checker unsubscribes when it has reached a verdict or given up.
         self.judged_by.take_if(|take| !take(&event));
         self.history.events.push(event.clone());
         self.keep_up()?;
@@ -107,28 +110,29 @@ impl Recorder {
         self.keep_up()
     }
 
-    /// When [`Recorder::keep_up`] is to be called again, if nothing is recorded before.
+    /// Returns when [`Recorder::keep_up`] must be called next, unless an event is recorded first.
     pub fn due(&self) -> Option<Instant> {
         self.due
     }
 
-    /// Hands on what has waited long enough.
+    /// Flushes the buffered events if they are due.
     pub fn keep_up(&mut self) -> Result<()> {
         let now = Instant::now();
-        match *self.due.get_or_insert(now + FLUSH_EVERY) <= now {
-            true => self.flush(),
-            false => Ok(()),
+        if *self.due.get_or_insert(now + FLUSH_EVERY) <= now {
+            self.flush()
+        } else {
+            Ok(())
         }
     }
 
-    /// Hands what was recorded to the writing thread.
+    /// Sends the buffered events to the writer thread.
     pub fn flush(&mut self) -> Result<()> {
         self.due = None;
         let flushed = self.writer.flush();
         flushed.or_else(|error| self.failed(error))
     }
 
-    /// Ends the file: everything is on disk and synced when this returns.
+    /// Closes the file and returns the history. All events are synced to disk when this returns.
     pub fn finish(mut self) -> Result<History> {
         self.flush()?;
         let thread = self.thread.take();
@@ -144,7 +148,7 @@ impl Recorder {
         (index, self.last_time)
     }
 
-    /// The writing thread is gone: say why it went.
+    /// Returns the error that stopped the writer thread, or else `error`.
     fn failed(&mut self, error: io::Error) -> Result<()> {
         let cause = join(self.thread.take()).err().unwrap_or(error);
         Err(at(&self.path, cause))
@@ -153,7 +157,7 @@ impl Recorder {
 
 fn at(path: &Path, error: io::Error) -> Failure {
     Failure::harness(format!(
-        "{}: {error}; what was recorded before it is kept",
+        "{}: {error}; the events recorded so far are kept",
         path.display()
     ))
 }
@@ -173,7 +177,7 @@ fn write_blocks(mut file: File, queue: &Receiver<Vec<u8>>) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Collects bytes and sends them on in blocks.
+/// Buffers bytes and sends them to the writer thread in blocks.
 struct Blocks {
     block: Vec<u8>,
     blocks: SyncSender<Vec<u8>>,
@@ -182,7 +186,7 @@ struct Blocks {
 impl Write for Blocks {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.block.extend_from_slice(bytes);
-        if self.block.len() >= BLOCK {
+        if self.block.len() >= BLOCK_BYTES {
             self.flush()?;
         }
         Ok(bytes.len())
@@ -192,7 +196,7 @@ impl Write for Blocks {
         if self.block.is_empty() {
             return Ok(());
         }
-        let block = std::mem::replace(&mut self.block, Vec::with_capacity(BLOCK));
+        let block = std::mem::replace(&mut self.block, Vec::with_capacity(BLOCK_BYTES));
         self.blocks
             .send(block)
             .map_err(|_| io::ErrorKind::BrokenPipe.into())
@@ -203,7 +207,7 @@ impl Write for Blocks {
 mod tests {
     use super::*;
 
-    /// Bounded: the writing thread needs its turn.
+    /// Waits until the writer thread has written `wanted` lines or a timeout expires, and returns the number of lines.
     fn lines(path: &Path, wanted: usize) -> usize {
         let end = Instant::now() + Duration::from_secs(20);
         loop {
@@ -217,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_event_reaches_the_file_though_nothing_follows() {
+    fn a_single_event_is_flushed_without_further_events() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("history.jsonl");
         let header = Header {
@@ -229,9 +233,9 @@ mod tests {
         assert_eq!(recorder.due(), None);
         let op = Op::Read { key: 1.into() };
         recorder.event(5, ProcessId(0), Phase::Invoke, op).unwrap();
-        let due = recorder.due().expect("something waits");
+        let due = recorder.due().expect("an event is buffered");
         assert!(due <= Instant::now() + FLUSH_EVERY);
-        // As the interpreter does when nothing else happens until then.
+        // The interpreter does the same while it is idle.
         while recorder.due().is_some() {
             recorder.keep_up().unwrap();
             std::thread::yield_now();

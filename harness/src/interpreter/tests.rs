@@ -69,7 +69,7 @@ async fn every_operation_is_recorded_from_invocation_to_completion_in_order_of_t
     );
 }
 
-/// Never learns what became of an operation.
+/// A client whose operations all have an unknown outcome.
 struct Lost;
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! A worker: one client, one operation at a time.
+//! A worker task, which performs one operation at a time with one client.
 
 use super::Clock;
 use crate::exit::{Failure, Result};
@@ -7,19 +7,20 @@ use std::time::Duration;
 use systems::Client;
 use tokio::sync::mpsc;
 
-/// After a connection was refused the worker rests this long: a dead node must not draw most of the
-/// load by failing fastest.
-const REST_AFTER_FAILED_CONNECT: Duration = Duration::from_millis(50);
+/// Backoff after a failed connection attempt. Without it, a dead node would attract most of the load by failing
+/// fastest.
+const CONNECT_BACKOFF: Duration = Duration::from_millis(50);
 
 pub enum Completion {
-    /// An operation ended. While `resting`, the worker takes no other; `Rested` follows.
+    /// An operation completed. If `resting` is set, the worker is backing off and accepts no operation until it sends
+    /// `BackoffEnded`.
     Outcome {
         thread: usize,
         time: u64,
         outcome: Outcome,
-        resting: bool,
+        backing_off: bool,
     },
-    Rested {
+    BackoffEnded {
         thread: usize,
     },
 }
@@ -32,7 +33,7 @@ impl Handle {
     pub fn invoke(&self, op: Op) -> Result<()> {
         self.jobs
             .send(op)
-            .map_err(|_| Failure::harness("a client worker ended before the run did"))
+            .map_err(|_| Failure::harness("a client worker exited before the end of the run"))
     }
 }
 
@@ -48,9 +49,10 @@ pub fn spawn(
         while let Some(op) = queue.recv().await {
             let outcome = client.invoke(&op, deadline).await;
             let time = clock.now();
-            let resting = matches!(&outcome, Outcome::Fail(reason) if reason.code() == "connect");
+            let backing_off =
+                matches!(&outcome, Outcome::Fail(reason) if reason.code() == "connect");
             if matches!(outcome, Outcome::Info(_)) {
-                // The process is gone, and its connection with it.
+                // After an unknown outcome the worker continues as a new process, which needs a new connection.
                 client.disconnect();
             }
             if completions
@@ -58,15 +60,18 @@ pub fn spawn(
                     thread,
                     time,
                     outcome,
-                    resting,
+                    backing_off,
                 })
                 .is_err()
             {
                 return;
             }
-            if resting {
-                tokio::time::sleep(REST_AFTER_FAILED_CONNECT).await;
-                if completions.send(Completion::Rested { thread }).is_err() {
+            if backing_off {
+                tokio::time::sleep(CONNECT_BACKOFF).await;
+                if completions
+                    .send(Completion::BackoffEnded { thread })
+                    .is_err()
+                {
                     return;
                 }
             }

@@ -1,5 +1,5 @@
-//! Bulk writes beside the history: they make the log grow and the state change. Nothing of them is recorded or
-//! judged; what they cost the store shows in the operations that are.
+//! Background writes that grow the store's log and change its state. They are neither recorded nor checked; their cost
+//! shows in the operations of the history.
 
 use super::prefill::{VALUE, filler};
 use super::prepare::Prepared;
@@ -16,14 +16,14 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::keys::FILLING;
 
-/// After a write that did not succeed, before the next one, on another node.
-const PAUSE: Duration = Duration::from_millis(20);
-/// Writers that fell behind do not catch up on more than this.
-const MOST_BEHIND: Duration = Duration::from_millis(100);
-/// Least number of keys where none is given.
-const LEAST_KEYS: u64 = 1_000;
+/// Pause after a failed write, before the next node is tried.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Maximum backlog that a writer catches up on after falling behind.
+const MAX_BACKLOG: Duration = Duration::from_millis(100);
+/// Minimum number of keys if the spec does not set one.
+const MIN_KEYS: u64 = 1_000;
 
-/// Starts the writers that the spec asks for; they end with what is returned.
+/// Starts the writers that the spec requests. They stop when the returned set is dropped.
 pub(super) fn start(prepared: &Prepared, recovering: &Recovering) -> JoinSet<()> {
     let mut rules = prepared.spec.load.iter();
     let pauses = rules.any(|rule| rule.servers == RECOVERING && rule.rate == Some(0));
@@ -49,7 +49,7 @@ pub(super) fn start(prepared: &Prepared, recovering: &Recovering) -> JoinSet<()>
 
 pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
     match background.keys {
-        0 => prefill.0.div_ceil(VALUE).max(LEAST_KEYS),
+        0 => prefill.0.div_ceil(VALUE).max(MIN_KEYS),
         keys => keys,
     }
 }
@@ -57,7 +57,7 @@ pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
 struct Writer {
     system: Arc<dyn System>,
     nodes: Vec<NodeId>,
-    /// Counts through the nodes.
+    /// Index of the current node, modulo the number of nodes.
     node: usize,
     pauses_while: Option<Recovering>,
     deadline: Duration,
@@ -70,20 +70,24 @@ struct Writer {
 impl Writer {
     async fn run(mut self) {
         let mut rng = workloads::seed::stream(self.seed, "keys");
-        // Not all at once.
+        // Stagger the writers.
         let mut due = Instant::now() + self.every.mul_f64(rng.random());
         let mut count = 0;
         loop {
             let node = &self.nodes[self.node % self.nodes.len()];
             let Ok(mut client) = self.system.connect(node).await else {
-                self.move_on().await;
+                self.next_node().await;
                 continue;
             };
             loop {
                 tokio::time::sleep_until(due).await;
-                let earliest = Instant::now().checked_sub(MOST_BEHIND).unwrap_or(due);
+                let earliest = Instant::now().checked_sub(MAX_BACKLOG).unwrap_or(due);
                 due = due.max(earliest) + self.every;
-                if self.pauses_while.as_ref().is_some_and(Recovering::is_now) {
+                if self
+                    .pauses_while
+                    .as_ref()
+                    .is_some_and(Recovering::is_active)
+                {
                     continue;
                 }
                 count += 1;
@@ -95,14 +99,14 @@ impl Writer {
                     break;
                 }
             }
-            self.move_on().await;
+            self.next_node().await;
         }
     }
 
-    /// To the next node, after a pause.
-    async fn move_on(&mut self) {
+    /// Switches to the next node after a pause.
+    async fn next_node(&mut self) {
         self.node += 1;
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
@@ -111,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_those_of_the_prefill_unless_given() {
+    fn keys_default_to_those_of_the_prefill() {
         let count = |keys, prefill| {
             let background = Background {
                 keys,
@@ -120,7 +124,7 @@ mod tests {
             super::keys(&background, Size(prefill))
         };
         assert_eq!(count(0, 4 << 20), 4_096);
-        assert_eq!(count(0, 0), LEAST_KEYS);
+        assert_eq!(count(0, 0), MIN_KEYS);
         assert_eq!(count(7, 4 << 20), 7);
     }
 

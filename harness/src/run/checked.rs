@@ -1,4 +1,4 @@
-//! Everything that can be refused is refused here, by name, before anything is started.
+//! Validates a spec against its system and environment before anything is started.
 
 use super::plan::{OTHER_FAULTS_TIME, plan};
 use super::program::{self, Binary};
@@ -20,20 +20,20 @@ use testbed::disk::NO_DISKS;
 use testbed::doctor::Wanted;
 use testbed::environments;
 
-/// Probes by a client program come no more often: each that waits for an answer takes a process.
-const PROGRAMS_PROBE: Span = Span(Duration::from_millis(100));
+/// Minimum interval between probes through a client program, where each pending probe occupies a process.
+const MIN_PROGRAM_PROBE_INTERVAL: Span = Span(Duration::from_millis(100));
 
-/// A follower is held away for so long at the most, until the log does not reach back to it.
-const LAG_SECONDS: u64 = 25;
+/// Maximum time for which `lag` holds a follower back while it waits for the leader to truncate its log.
+const MAX_LAG_SECONDS: u64 = 25;
 
-/// What was asked for and checked as far as possible without touching anything.
+/// A spec that has been validated as far as possible without side effects.
 pub struct Checked {
     pub spec: Spec,
     pub system: Arc<dyn System>,
     pub kinds: Vec<Kind>,
-    /// Whether nobody asked for certain faults: of the usual ones, the run takes those that can be had.
-    any_faults: bool,
-    /// Why the others of the usual faults can't be had.
+    /// Whether the user chose no faults, so that the run uses those default faults that are available.
+    uses_default_faults: bool,
+    /// For each default fault that is unavailable, the reason.
     missing: Vec<String>,
     pub(super) binary: Binary,
     /// Present if the run is a round of an exploration.
@@ -42,7 +42,8 @@ pub struct Checked {
 
 /// Like [`check`], for the rounds of an exploration.
 pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
-    // Of the usual faults, rounds take those that are possible. The others are drawn without regard to the round's length.
+    // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
+    // round's length.
     let nemesis = if spec.nemesis == Spec::default().nemesis {
         Vec::new()
     } else {
@@ -65,24 +66,24 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Ch
             checked.spec.system
         )));
     }
-    let mut place = place(&checked.spec, wanted(&checked.spec)?);
+    let mut surroundings = surroundings(&checked.spec, wanted(&checked.spec)?);
     let environment = super::session::choose(&checked)?;
     if environment.name == "loopback" {
-        place.no_disks.get_or_insert(format!(
+        surroundings.no_disks.get_or_insert(format!(
             "the environment is loopback ({}), and {NO_DISKS}",
             environment.why
         ));
     }
-    match place.no_disks {
+    match surroundings.no_disks {
         Some(why) => Err(Failure::usage(format!(
-            "an exploration needs faulty disks, but {why}. `shakedown doctor` says how to get them"
+            "an exploration needs faulty disks, but {why}. `shakedown doctor` explains how to enable them"
         ))),
         None => Ok(checked),
     }
 }
 
-/// Checks everything that can be checked without touching anything. All that make runs or only print what they would
-/// be go through here, so that a plan is refused for the same reasons as a run.
+/// Validates everything that can be validated without side effects. Both runs and `--plan` call this, so they reject
+/// the same specs.
 pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     upgrade::add_fault(&mut spec);
     let wanted = wanted(&spec)?;
@@ -92,15 +93,15 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         faults => faults.iter().map(|one| one.kind).sorted().dedup().collect(),
     };
     workload::by_names(&spec.workloads)?;
-    // The variable is there for strata; a flag means the system that it stands beside.
-    let of_strata =
+    // `STRATA_BIN` applies only to strata, whereas `--binary` applies to whichever system is tested.
+    let is_strata_bin =
         |path: &PathBuf| std::env::var_os("STRATA_BIN").is_some_and(|own| own == *path.as_os_str());
-    let binary = match binary.filter(|path| described.is_none() || !of_strata(path)) {
+    let binary = match binary.filter(|path| described.is_none() || !is_strata_bin(path)) {
         Some(path) => Binary::Named(path),
         None if wanted.elsewhere() && described.is_none() => {
             Binary::Beside(program::beside("strata")?)
         }
-        None => Binary::Carried,
+        None => Binary::BuiltIn,
     };
     let with_settings = |spec: &Spec| {
         let options = systems::registry::Options {
@@ -117,7 +118,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     let mut system = with_settings(&spec)?;
     let can_archive = system.settings().iter().any(|known| known.key == "archive");
     if nemesis::need_archive(&kinds) && system.archive().is_none() && can_archive {
-        // Where nobody said where to, it is kept beside the nodes.
+        // By default, the archive is a directory next to the nodes' directories.
         spec.settings
             .insert("archive".into(), Setting("folder".into()));
         system = with_settings(&spec)?;
@@ -131,16 +132,16 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     let by_program =
         |description: &Description| description.client.is_some() || description.maelstrom.is_some();
     if described.is_some_and(by_program) {
-        spec.probe_every = spec.probe_every.max(PROGRAMS_PROBE);
+        spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
     }
-    spec.fit(described)?;
+    spec.adapt_to(described)?;
     if system.shares_folder() && wanted.elsewhere() {
         return Err(Failure::usage(format!(
-            "env: {} uses {{shared}}, a folder that only nodes on this machine have in common",
+            "env: {} uses {{shared}}, a directory that only nodes on this machine can share",
             system.name()
         )));
     }
-    // Such programs keep everything in memory, and mostly send it all to each other.
+    // Maelstrom programs keep all state in memory, and most send all of it to each other.
     if described.is_some_and(|description| description.maelstrom.is_some())
         && spec.prefill == Spec::default().prefill
     {
@@ -148,7 +149,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     }
     if system.servers().is_none() && !kinds.is_empty() {
         return Err(Failure::usage(format!(
-            "nemesis: system {} has no servers to break; use --nemesis none",
+            "nemesis: system {} has no servers to inject faults into; use --nemesis none",
             spec.system
         )));
     }
@@ -162,27 +163,27 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         && described.and_then(Description::image_name).is_some()
     {
         return Err(Failure::usage(
-            "nemesis: clock: programs of an image can't load this machine's libfaketime; use ssh or vagrant",
+            "nemesis: clock: programs in a container image can't load this machine's libfaketime; use ssh or vagrant",
         ));
     }
-    let place = place(&spec, wanted);
-    let any_faults =
+    let surroundings = surroundings(&spec, wanted);
+    let uses_default_faults =
         described.is_some() && spec.schedule.is_empty() && spec.nemesis == Spec::default().nemesis;
     let mut missing = Vec::new();
-    if any_faults {
-        (kinds, missing) = nemesis::available(&kinds, &place, system.as_ref());
+    if uses_default_faults {
+        (kinds, missing) = nemesis::available(&kinds, &surroundings, system.as_ref());
         let has_indexes = system
             .monitor()
             .is_some_and(|monitor| monitor.tells_log_start());
         if kinds.contains(&Kind::Lag) && !has_indexes {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(format!(
-                "lag: {} does not report where its log begins, so this fault has to write much; ask for it with --nemesis lag",
+                "lag: {} does not report where its log begins, so this fault needs many writes; enable it with --nemesis lag",
                 system.name()
             ));
         }
     }
-    nemesis::check_at(&kinds, &place, system.as_ref())
+    nemesis::check_at(&kinds, &surroundings, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
     if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
         backups.check_installed().map_err(Failure::usage)?;
@@ -191,7 +192,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     nemesis::check_schedule(&spec.schedule, system.as_ref())
         .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
     filesystem::check(&spec, system.as_ref())?;
-    crash_points::check(&spec, &place)?;
+    crash_points::check(&spec, &surroundings)?;
     check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {
         machines::check(wanted, &spec)?;
@@ -200,14 +201,14 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         spec,
         system,
         kinds,
-        any_faults,
+        uses_default_faults,
         missing,
         binary,
         explorer: None,
     })
 }
 
-/// Tries the settings that faults bring, in their order, on systems that never run.
+/// Validates the settings that scheduled faults change, by applying them in order to systems that are never started.
 fn check_scheduled_settings(
     spec: &Spec,
     system: impl Fn(&Spec) -> Result<Arc<dyn System>>,
@@ -233,22 +234,22 @@ fn check_scheduled_settings(
     Ok(())
 }
 
-/// Why a follower can't be left behind by so few writes, if it can't.
-fn no_lag(spec: &Spec, system: &dyn System) -> Option<String> {
+/// Returns an explanation if the write rate is too low for `lag` to leave a follower behind the start of the log.
+fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
     let kept = system.monitor()?.entries_kept()?;
     // About half of the operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
     let seconds = kept / writes.max(1);
-    (seconds > LAG_SECONDS).then(|| {
+    (seconds > MAX_LAG_SECONDS).then(|| {
         format!(
-            "lag: the servers keep {kept} log entries, and with some {writes} writes a second it takes {seconds} s until \
+            "lag: the servers keep {kept} log entries, and at about {writes} writes per second it takes {seconds} s until \
              those that a follower needs are gone"
         )
     })
 }
 
-/// What faults will find there, as far as it is known before the environment is made.
-fn place(spec: &Spec, wanted: Wanted) -> Surroundings {
+/// Returns the environment's support for faults, as far as it is known before the environment is created.
+fn surroundings(spec: &Spec, wanted: Wanted) -> Surroundings {
     Surroundings {
         name: spec.env.clone(),
         nodes: spec.nodes,
@@ -271,7 +272,7 @@ fn place(spec: &Spec, wanted: Wanted) -> Surroundings {
     }
 }
 
-/// The environment that the spec wants, as the testbed names it.
+/// Parses the environment that the spec requests.
 pub fn wanted(spec: &Spec) -> Result<Wanted> {
     spec.env
         .parse()
@@ -284,46 +285,47 @@ fn kind(name: &str) -> Result<Kind> {
 }
 
 impl Checked {
-    /// The kinds of fault that a run in this environment has, and why it does without others of the usual ones.
+    /// Returns the kinds of fault that a run uses in this environment, and the reasons why other default faults are
+    /// unavailable.
     pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {
         let (mut kinds, mut missing) = (self.kinds.clone(), self.missing.clone());
-        if !self.any_faults {
+        if !self.uses_default_faults {
             return Ok((kinds, missing));
         }
-        if let Some(why) = no_lag(&self.spec, self.system.as_ref()) {
+        if let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref()) {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(why);
         }
-        let place = Surroundings {
+        let surroundings = Surroundings {
             name: environment.to_owned(),
-            ..place(&self.spec, wanted(&self.spec)?)
+            ..surroundings(&self.spec, wanted(&self.spec)?)
         };
-        let (had, more) = nemesis::available(&kinds, &place, self.system.as_ref());
+        let (supported, more) = nemesis::available(&kinds, &surroundings, self.system.as_ref());
         missing.extend(more);
-        Ok((had, missing))
+        Ok((supported, missing))
     }
 
     /// Returns those of these kinds of fault that are possible in this environment.
     pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
-        let place = Surroundings {
+        let surroundings = Surroundings {
             name: environment.to_owned(),
-            ..place(&self.spec, wanted(&self.spec)?)
+            ..surroundings(&self.spec, wanted(&self.spec)?)
         };
-        Ok(nemesis::available(kinds, &place, self.system.as_ref()).0)
+        Ok(nemesis::available(kinds, &surroundings, self.system.as_ref()).0)
     }
 
-    /// All settings that the servers are told: those of the spec, and the defaults of the others.
+    /// Returns all settings that are passed to the servers: those of the spec, and defaults for the rest.
     pub fn settings(&self) -> BTreeMap<String, String> {
-        let told = self
+        let passed = self
             .system
             .settings()
             .into_iter()
             .filter(|setting| setting.default != systems::SERVERS_OWN);
-        let defaults = told.map(|setting| (setting.key.to_owned(), setting.default.to_owned()));
+        let defaults = passed.map(|setting| (setting.key.to_owned(), setting.default.to_owned()));
         defaults.chain(self.spec.system_settings()).collect()
     }
 
-    /// If the file at `path` is the spec of a run, says what is different now.
+    /// If `path` is the stored spec of an earlier run, prints what has changed since that run.
     pub fn tell_differences(&self, path: &Path) {
         if path.is_file()
             && let Ok(text) = crate::spec::settings(path)
@@ -336,7 +338,7 @@ impl Checked {
         }
     }
 
-    /// What the servers run, if the system has any.
+    /// Returns the server program, if the system has one.
     pub fn program(&self) -> Result<Option<Program>> {
         self.binary.program(&self.spec, self.system.as_ref())
     }

@@ -58,7 +58,7 @@ pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError>
         .collect()
 }
 
-/// Masks all numbers but an HTTP status, which tells errors apart.
+/// Masks all numbers except an HTTP status, which distinguishes errors.
 fn pattern(error: &str) -> String {
     let error = text::shown::short(error, MAX_CHARS);
     let status = error

@@ -1,4 +1,4 @@
-//! Crash points in a run: whether its schedule can have them, and the file that lists those that its disks have passed.
+//! Validates the crash points in a schedule, and records those that the nodes passed during a run.
 
 use super::prepare::Prepared;
 use crate::exit::{Failure, Result};
@@ -25,7 +25,7 @@ pub fn are_scheduled(spec: &Spec) -> bool {
     faults.any(|fault| fault.details.when_file().is_some())
 }
 
-/// Refuses crash points in an environment without faulty disks.
+/// Rejects crash points in an environment without faulty disks.
 pub fn check(spec: &Spec, surroundings: &Surroundings) -> Result<()> {
     match &surroundings.no_disks {
         Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
@@ -36,7 +36,7 @@ pub fn check(spec: &Spec, surroundings: &Surroundings) -> Result<()> {
 }
 
 /// Writes the points of a run on faulty disks to its directory. The verdict does not depend on them, so errors are only logged.
-pub async fn keep(prepared: &Prepared, folder: &Folder) {
+pub async fn save(prepared: &Prepared, folder: &Folder) {
     let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let Some(disk) = node.disk() else { continue };

@@ -1,4 +1,4 @@
-//! Tells a deliberate stop at an injected disk fault from a crash.
+//! Distinguishes a deliberate stop at an injected disk fault from a crash.
 //!
 //! A store that cannot write or trust its data is right to stop, and many do so with a panic or a failed assertion. The
 //! checks `crashes` and `log-patterns` excuse that. `recovery` and the history still require the server to come back
@@ -37,7 +37,7 @@ pub fn names_disk_error(text: &str) -> bool {
     DISK_ERRORS.iter().any(|error| text.contains(error))
 }
 
-/// When one server was allowed to stop.
+/// The periods in which one server was allowed to stop.
 #[derive(Default)]
 pub struct DiskStops {
     periods: Vec<RangeInclusive<u64>>,

@@ -1,4 +1,4 @@
-//! The nemesis at work in a run: its steps go into the history and the progress line.
+//! Runs the nemesis, and forwards its steps to the history, the progress line and the recovery monitor.
 
 use super::prepare::Prepared;
 use super::recovering::Recovering;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// The faults that are active, for the progress line and the rules of the load.
+/// The active faults, for the progress line and the spec's `load` rules.
 #[derive(Clone, Default)]
 pub struct ActiveFaults(Arc<Mutex<(u32, BTreeMap<u32, FaultRecord>)>>);
 
@@ -34,7 +34,7 @@ impl ActiveFaults {
         }
     }
 
-    /// The number of the newest, and what is broken.
+    /// Returns the number of the newest fault, and a label for each active fault.
     pub fn now(&self) -> (u32, Vec<String>) {
         let active = self.0.lock();
         let named = active.1.values().map(|record| {
@@ -44,7 +44,8 @@ impl ActiveFaults {
         (active.0, named.collect())
     }
 
-    /// Those of the fault with this number, or of all; none if no such fault is in force.
+    /// Returns the targets of the fault with this number, or of all active faults. Returns `None` if no such fault is
+    /// active.
     pub fn targets(&self, number: Option<u32>) -> Option<Vec<String>> {
         let active = self.0.lock();
         let faults = active
@@ -57,8 +58,8 @@ impl ActiveFaults {
     }
 }
 
-/// Who is told of the nemesis's steps, and who tells how clients are served meanwhile.
-pub struct Company {
+/// The components that are notified of the nemesis's steps, or that it consults before the next fault.
+pub struct Listeners {
     pub notes: mpsc::UnboundedSender<NemesisNote>,
     pub active: ActiveFaults,
     pub recent: Recent,
@@ -66,16 +67,16 @@ pub struct Company {
     pub recovering: Recovering,
 }
 
-/// A stretch of this length (in nanoseconds) tells how clients are served now, and a longer one how they were.
-const NOW: u64 = 400_000_000;
-const BEFORE: u64 = 1_000_000_000;
+/// Windows in nanoseconds over which the current service level, and the baseline before a fault, are measured.
+const CURRENT_WINDOW: u64 = 400_000_000;
+const BASELINE_WINDOW: u64 = 1_000_000_000;
 
-/// Follows the plan until its end or until `stop` turns true; without an environment there is nothing to break.
+/// Follows the plan until it is complete or `stop` becomes true. Does nothing if the system has no environment.
 pub async fn run(
     prepared: &Prepared,
     folder: &Folder,
     context: Option<nemesis::Context>,
-    company: Company,
+    listeners: Listeners,
     stop: watch::Receiver<bool>,
 ) -> Result<nemesis::Summary> {
     let Some(context) = context else {
@@ -84,9 +85,9 @@ pub async fn run(
     let journal = nemesis::FaultJournal::create(folder.path())?;
     let changing = prepared.plan.faults.iter();
     let changing = changing.filter(|fault| !fault.settings.is_empty());
-    let recovery = company.recovery.clone();
-    let mut observer = Notes {
-        company,
+    let recovery = listeners.recovery.clone();
+    let mut observer = StepForwarder {
+        listeners,
         clock: context.clock,
         before: Vec::new(),
         restores_backups: prepared.system.backups().is_some(),
@@ -115,10 +116,10 @@ pub async fn run(
     Ok(summary)
 }
 
-/// The spec of a run with the states in which its faults hit.
+/// A spec whose schedule repeats the faults of a run in the cluster states in which they were injected.
 const REPLAY: &str = "replay.yaml";
 
-pub fn keep_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder) -> Result<()> {
+pub fn write_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder) -> Result<()> {
     if summary.effective == 0 {
         return Ok(());
     }
@@ -132,7 +133,7 @@ pub fn keep_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder)
     {
         faults.iter_mut().for_each(|one| one.details.led_by = None);
     }
-    // A seed may put its last fault beyond the time, which a schedule may not.
+    // A generated plan may start its last fault after `time`, but an explicit schedule may not.
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
     replay.spec.time.0 = replay
         .spec
@@ -157,37 +158,38 @@ pub fn adopt_schedule(stored: &mut Stored, summary: &nemesis::Summary) {
     stored.run.not_exercised = super::record::left_out(&plan, &[]);
 }
 
-/// Has the command that repeats a run wait for those states, if they were kept.
-pub fn repeat_by_states(run: &mut results::Run, folder: &Folder) {
+/// Makes the run's repeat command use `replay.yaml`, if that file was written.
+pub fn repeat_with_replay(run: &mut results::Run, folder: &Folder) {
     if folder.path().join(REPLAY).exists() {
         run.repeat = run.repeat.replacen("/spec.yaml", &format!("/{REPLAY}"), 1);
     }
 }
 
-/// Carries the nemesis's steps into the history and the progress line.
-struct Notes {
-    company: Company,
+/// The nemesis observer that forwards each step to the run's components.
+struct StepForwarder {
+    listeners: Listeners,
     clock: Clock,
-    /// How clients were served before each fault, since the servers have their settings.
+    /// The service level before each fault since the servers' settings last changed.
     before: Vec<Level>,
-    /// The faults that bring other settings.
+    /// The faults that change the servers' settings.
     changing: BTreeSet<u32>,
     restores_backups: bool,
     /// The last fault that has begun to restore the cluster.
     restoring: Option<u32>,
 }
 
-impl Notes {
+impl StepForwarder {
     fn level(&self, length: u64) -> Level {
         let now = self.clock.now();
-        self.company.recent.level(now.saturating_sub(length), now)
+        self.listeners.recent.level(now.saturating_sub(length), now)
     }
 }
 
-impl nemesis::Observer for Notes {
+impl nemesis::Observer for StepForwarder {
     fn is_steady(&mut self) -> bool {
         let now = self.clock.now();
-        self.company.recent.is_caught_up(now) && self.level(NOW).is_as_good_as(&self.before)
+        self.listeners.recent.is_caught_up(now)
+            && self.level(CURRENT_WINDOW).is_as_good_as(&self.before)
     }
 
     fn waiting(&mut self, why: &str) {
@@ -195,11 +197,11 @@ impl nemesis::Observer for Notes {
     }
 
     fn postpones(&mut self) -> Option<String> {
-        self.company.recovery.postponement()
+        self.listeners.recovery.postponement()
     }
 
     fn has_verified(&mut self) -> bool {
-        self.company.recovery.has_verified()
+        self.listeners.recovery.has_verified()
     }
 
     fn unexpected_exit(&mut self, exit: &nemesis::UnexpectedExit) {
@@ -207,20 +209,20 @@ impl nemesis::Observer for Notes {
     }
 
     fn step(&mut self, record: &FaultRecord) {
-        self.company.active.note(record);
-        self.company.recovery.note_fault(record);
+        self.listeners.active.note(record);
+        self.listeners.recovery.note_fault(record);
         if self.restores_backups
             && record.step == Step::Failed
             && self.restoring == Some(record.fault)
         {
-            self.company.recovery.give_up_cluster();
+            self.listeners.recovery.give_up_cluster();
         }
         if record.step == Step::Heal && record.traits().takes_back {
             self.restoring = Some(record.fault);
         }
-        self.company.recovering.note(record);
+        self.listeners.recovering.note(record);
         match record.step {
-            Step::Intend => self.before.push(self.level(BEFORE)),
+            Step::Intend => self.before.push(self.level(BASELINE_WINDOW)),
             Step::Heal if self.changing.contains(&record.fault) => self.before.clear(),
             _ => {}
         }
@@ -246,7 +248,7 @@ impl nemesis::Observer for Notes {
             "color": record.traits().color,
         });
         // The history may have been closed by an error that is reported elsewhere.
-        let _ = self.company.notes.send(NemesisNote {
+        let _ = self.listeners.notes.send(NemesisNote {
             time: record.time,
             f,
             value,

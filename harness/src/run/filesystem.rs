@@ -1,4 +1,4 @@
-//! The spec's `filesystem` in a run: whether it can have an effect, and passing it to the disks.
+//! Validates the spec's `filesystem` field and applies it to the faulty disks.
 
 use super::prepare::Prepared;
 use crate::exit::{Failure, Result};
@@ -6,11 +6,11 @@ use crate::spec::Spec;
 use nemesis::Kind;
 use systems::System;
 
-/// Refuses a `filesystem` if the system simulates power losses itself.
+/// Rejects a `filesystem` if the system simulates power losses itself.
 pub fn check(spec: &Spec, system: &dyn System) -> Result<()> {
     if spec.filesystem().is_some() && system.guarantees().kill_loses_unsynced {
         return Err(Failure::usage(format!(
-            "filesystem: {} is set to simulate power losses itself, so the faulty disk cannot lose its names. Remove that \
+            "filesystem: {} is set to simulate power losses itself, so the faulty disk cannot undo its directory operations. Remove that \
              setting or `filesystem`",
             system.name()
         )));
@@ -24,7 +24,7 @@ pub fn unused(spec: &Spec, kinds: &[Kind]) -> Option<&'static str> {
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 
-/// Lets power losses undo the name operations from now on. Those of the setup stay durable.
+/// Lets power losses undo directory operations from now on. Those of the setup stay durable.
 pub async fn apply(prepared: &Prepared) -> Result<()> {
     if let (Some(filesystem), Some(environment)) =
         (prepared.spec.filesystem(), &prepared.environment)

@@ -1,6 +1,6 @@
-//! From what was recorded to what is known: verdicts, measures, and the files that show them.
+//! Checks and measures a recorded run, and writes its results and reports.
 //!
-//! Works on a run folder alone, so `analyze` and `report` do the same as the end of a run.
+//! This module reads only the run directory, so `analyze` and `report` use the same code as the end of a run.
 
 use super::server_checks;
 use crate::exit::{Failure, Result};
@@ -17,35 +17,37 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// A judged run.
+/// A run that has been checked and measured.
 pub struct Judged {
-    /// All that there is to tell of it.
+    /// The run's report.
     pub said: Document,
     pub folder: Folder,
     pub recorded: Recorded,
     pub results: Results,
 }
 
-/// Judges and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`.
-/// Everything is read from the folder: what was not on disk is not judged.
+/// Checks and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`. All input
+/// is read from the run directory.
 pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged> {
     let stored = Stored::read(&folder)?;
     let history = read_history(&folder.history())?;
-    progress.phase("judge", &format!("{} events", history.events.len()));
+    progress.phase("check", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;
     let budget = spec.check_budget();
     let began = Instant::now();
     let faults = folder.read_faults()?.items;
     let samples = folder.read_status()?.items;
     let spans = taken_back::spans(&faults, &samples);
-    // What clients were told stays in the measures: there it counts as lost.
-    let judged = match spans.is_empty() {
-        true => Cow::Borrowed(&history),
-        false => Cow::Owned(history.clone().unanswered_within(&spans)),
+    // The checkers treat writes that a restore may have undone as indeterminate. The metrics use the original history,
+    // where they count as lost.
+    let judged = if spans.is_empty() {
+        Cow::Borrowed(&history)
+    } else {
+        Cow::Owned(history.clone().unanswered_within(&spans))
     };
     let mut verdicts = verdicts(&judged, &checkers, budget);
     if any_invalid(&verdicts) {
-        progress.phase("explain", "the smallest part that is wrong by itself");
+        progress.phase("explain", "finding a minimal violation");
         let left = Budget {
             time: time_of(&checkers, budget).saturating_sub(began.elapsed()),
             ..budget
@@ -76,21 +78,21 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
     if recorded.marks.end == 0 {
         recorded.complete_marks();
         recorded.run.remarks.push(format!(
-            "The run was cut short: it is judged and measured by what it had recorded until {:.1} s.",
+            "The run was cut short: the verdict and the metrics cover the first {:.1} s.",
             recorded.marks.end as f64 / 1e9
         ));
     }
     let has_backups = recorded.verdicts.contains_key(super::backups::CHECK);
     for Range { start, end } in spans.into_iter().filter(|_| !has_backups) {
         recorded.run.remarks.push(format!(
-            "All servers were lost and came back from the archive, which was behind, as its leader had said. What was \
-             acknowledged from {:.2} s to {:.2} s may be gone: it is judged as if nobody had been answered.",
+            "All servers were lost and restored from the archive, which was lagging, as the leader had reported. Writes \
+             acknowledged from {:.2} s to {:.2} s may be lost, so their outcome is treated as unknown.",
             start as f64 / 1e9,
             end.min(recorded.marks.end) as f64 / 1e9
         ));
     }
     if any_invalid(&recorded.verdicts) {
-        super::faults::repeat_by_states(&mut recorded.run, &folder);
+        super::faults::repeat_with_replay(&mut recorded.run, &folder);
     }
     progress.phase("measure", "outages, recovery times, latency");
     let results = results::measure(&recorded);
@@ -104,7 +106,7 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
     })
 }
 
-/// What was recorded in a stretch of a run, and what that comes to, as if it had been a run of its own.
+/// Returns the records and results of one interval of a run, as if it were a run of its own.
 pub fn judge_stretch(
     stretch: &Stretch,
     whole: &Recorded,
@@ -116,7 +118,7 @@ pub fn judge_stretch(
     (part, measured)
 }
 
-/// What became of the ledgers' writes that began in a stretch.
+/// Returns the loss metrics of the ledger writes that were invoked in an interval.
 pub fn ledgers_of(stretch: &Stretch, whole: &Recorded) -> Vec<LedgerFigures> {
     ledgers(&stretch.of(whole))
 }
@@ -125,7 +127,7 @@ fn ledgers(part: &Recorded) -> Vec<LedgerFigures> {
     super::workload::ledgers(std::slice::from_ref(&part.run.workload), &part.history)
 }
 
-/// Writes what people and build servers read, and gives what people are told.
+/// Writes the plots, the HTML report and the JUnit file, and returns the report.
 pub fn show(folder: &Folder, recorded: &Recorded, results: &Results) -> Result<Document> {
     let plots = results::plots::draw(recorded, results);
     folder.write_plots(&plots)?;
@@ -135,7 +137,7 @@ pub fn show(folder: &Folder, recorded: &Recorded, results: &Results) -> Result<D
     Ok(said)
 }
 
-/// Runs each checker; one that panics is unknown.
+/// Runs each checker. The verdict of a checker that panics is unknown.
 pub fn verdicts(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -144,13 +146,13 @@ pub fn verdicts(
     checker::check_all(history, checkers, budget)
 }
 
-/// What checkers may take in all: each has the whole budget.
+/// Returns the total time limit of the checkers, each of which gets the whole budget.
 pub fn time_of(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
     let judges = checkers.iter().filter(|checker| checker.name() != "stats");
     budget.time.saturating_mul(judges.count().max(1) as u32)
 }
 
-/// Explains the invalid verdicts within what is left of the budget.
+/// Explains the invalid verdicts within the remaining budget.
 pub fn explain(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -164,7 +166,7 @@ pub fn explain(
     explain::explain_all_within(history, checkers, verdicts, budget);
 }
 
-/// Reads a history; an error names the file, line and column and is the user's to mend.
+/// Reads a history. An error is a usage error that names the file, line and column.
 pub fn read_history(path: &Path) -> Result<History> {
     History::from_path(path).map_err(Failure::usage)
 }

@@ -1,10 +1,10 @@
-//! The main phase and what follows it: clients, probes, status polls and the nemesis together; then healing, quiet,
-//! and the final reads.
+//! The load phase of a run, in which clients, probes, status polls and the nemesis run together, followed by healing,
+//! the quiet period and the final reads.
 
 use super::faults::{self, ActiveFaults};
 use super::recovering::Recovering;
 use super::recovery::{self, Control, RecoveryMonitor};
-use super::replicas::{self, Noting, Written};
+use super::replicas::{self, WriteTracker, Written};
 use super::server_load::ServerLoad;
 use super::upkeep::Upkeep;
 use super::watchers::Watchers;
@@ -26,17 +26,17 @@ use systems::last_words;
 use tokio::sync::{mpsc, watch};
 use workloads::generator::{EveryServer, Stagger, TimeLimit};
 
-/// Bound of the final reads: each is tried again until it succeeds.
-const FINALE: Duration = Duration::from_secs(60);
-/// The same once a server is certain not to recover, and no server has taken a write for this long.
-const HOPELESS_FINAL_READS: Duration = Duration::from_secs(3);
+/// Timeout of the final reads, each of which is retried until it succeeds.
+const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The shorter timeout that applies if a server is certain not to recover and no write has succeeded for this long.
+const SHORT_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for forming the cluster again after the faults.
 const FORM_TIMEOUT: Duration = Duration::from_secs(15);
-/// How often the progress line is made new.
-const REFRESH: Duration = Duration::from_millis(250);
+/// Interval between updates of the progress line.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Loads the deployed cluster, breaks it, heals it and reads what is left. Everything is on disk when it returns;
-/// what it returns are remarks on what went otherwise than planned.
+/// Runs the load and the faults on the deployed cluster, heals it, and performs the final reads. All records are on
+/// disk when this returns. Returns remarks on deviations from the plan.
 pub async fn run(
     prepared: &Prepared,
     folder: &Folder,
@@ -45,7 +45,7 @@ pub async fn run(
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
-    let upkeep = Upkeep::of(prepared.system.as_ref(), &prepared.spec, progress);
+    let upkeep = Upkeep::new(prepared.system.as_ref(), &prepared.spec, progress);
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
@@ -53,7 +53,7 @@ pub async fn run(
                 progress.note(&format!("prefill: {less}"));
             }
         }
-        super::warm::up(prepared).await;
+        super::warm_up::run(prepared).await;
         upkeep.once().await;
         Ok::<_, Failure>(())
     };
@@ -61,7 +61,7 @@ pub async fn run(
         done = before => done?,
         () = interrupt.comes() => {}
     }
-    let mut run = Underway::begin(prepared, folder, processes, stored, progress, interrupt).await?;
+    let mut run = RunState::begin(prepared, folder, processes, stored, progress, interrupt).await?;
     let began = Instant::now();
     let (clock, load) = (run.clock, upkeep.beside(|| began.elapsed(), run.load()));
     let summary = super::backups::beside(prepared, folder, clock, progress, load).await??;
@@ -74,8 +74,8 @@ pub async fn run(
     }
 }
 
-/// What the phases of a run share.
-struct Underway<'a> {
+/// The state that the phases of a run share.
+struct RunState<'a> {
     prepared: &'a Prepared,
     folder: &'a Folder,
     stored: &'a mut Stored,
@@ -83,22 +83,22 @@ struct Underway<'a> {
     interrupt: &'a Interrupt,
     clock: Clock,
     interpreter: Interpreter,
-    /// The nemesis's way into the history.
+    /// Carries the nemesis's events to the history.
     notes: mpsc::UnboundedSender<NemesisNote>,
     recorder: Recorder,
     watchers: Watchers,
     online: Option<Online>,
-    /// Turns true when the judgement during the run finds a violation.
+    /// Becomes true when a violation is detected during the run.
     violation: watch::Receiver<bool>,
     written: Written,
-    /// Both are absent for a system without servers.
+    /// This and `recovery` are `None` for a system without servers.
     nemesis: Option<nemesis::Context>,
     recovery: Option<RecoveryMonitor>,
     control: Arc<Control>,
     remarks: Vec<String>,
 }
 
-impl<'a> Underway<'a> {
+impl<'a> RunState<'a> {
     async fn begin(
         prepared: &'a Prepared,
         folder: &'a Folder,
@@ -157,42 +157,42 @@ impl<'a> Underway<'a> {
         })
     }
 
-    /// Clients and faults together, until the time is over and the last fault is healed.
+    /// Runs clients and faults until the time has elapsed and the last fault is healed.
     async fn load(&mut self) -> Result<nemesis::Summary> {
         let (spec, clock) = (&self.prepared.spec, self.clock);
         let planned = self.prepared.plan.faults.len();
         let what = format!("{} clients, {planned} faults planned", spec.clients);
         self.progress.phase("load", &what);
         let active = ActiveFaults::default();
-        // The load goes on for as long as there are faults, so that every recovery is watched under load. The faults end when
-        // the user or the judgement says so, or when nothing can be recorded any more.
+        // The load continues as long as there are faults, so that every recovery is observed under load. The faults
+        // stop early on an interrupt, on a violation, or when the history can no longer be written.
         let (stop_load, stop_faults) = (watch::Sender::new(false), watch::Sender::new(false));
         let mut beside = tokio::task::JoinSet::new();
         beside.spawn(self.show(active.clone()));
-        beside.spawn(pass_on(self.interrupt.watch(), stop_faults.clone()));
-        beside.spawn(pass_on(
+        beside.spawn(forward_flag(self.interrupt.watch(), stop_faults.clone()));
+        beside.spawn(forward_flag(
             self.control.failed.subscribe(),
             stop_faults.clone(),
         ));
         if spec.fail_fast {
-            beside.spawn(pass_on(self.violation.clone(), stop_faults.clone()));
+            beside.spawn(forward_flag(self.violation.clone(), stop_faults.clone()));
         }
         self.stored.marks.load_start = clock.now();
         self.stored.keep(self.folder).await?;
-        // Writing it took its time.
+        // Take the time again, because writing the file was not instant.
         self.stored.marks.load_start = clock.now();
         let mut load_stopped = stop_load.subscribe();
         let recovering = Recovering::new(self.control.clone());
         let mut background = super::background::start(self.prepared, &recovering);
         let operations = generator(self.prepared, &active, &self.watchers.recent, &recovering);
-        let mut generator = Noting {
+        let mut generator = WriteTracker {
             generator: operations,
             written: self.written.clone(),
             clock,
         };
         let faults = async {
             let mut stopped = stop_faults.subscribe();
-            let company = faults::Company {
+            let listeners = faults::Listeners {
                 notes: self.notes.clone(),
                 active,
                 recent: self.watchers.recent.clone(),
@@ -201,16 +201,16 @@ impl<'a> Underway<'a> {
             };
             let context = self.nemesis.clone();
             let stop = stopped.clone();
-            let summary = faults::run(self.prepared, self.folder, context, company, stop).await;
-            // A run whose plan ends early, or that has none, lasts as long as it was asked to; unless nobody could know
-            // how long its pauses are.
-            let least = if self.prepared.plan.paces_itself() || self.prepared.explorer.is_some() {
+            let summary = faults::run(self.prepared, self.folder, context, listeners, stop).await;
+            // The load lasts for the requested time even if the plan ends early or is empty. The exceptions are
+            // self-paced plans and explorations, whose pauses are not known in advance.
+            let min_end = if self.prepared.plan.paces_itself() || self.prepared.explorer.is_some() {
                 clock.now()
             } else {
                 spec.time.nanos()
             };
             tokio::select! {
-                () = tokio::time::sleep_until(clock.instant(least)) => {}
+                () = tokio::time::sleep_until(clock.instant(min_end)) => {}
                 _ = stopped.wait_for(|stop| *stop) => {}
             }
             stop_load.send_replace(true);
@@ -237,7 +237,7 @@ impl<'a> Underway<'a> {
         if self.prepared.explorer.is_some() {
             faults::adopt_schedule(self.stored, &summary);
         } else {
-            faults::keep_replay(self.stored, &summary, self.folder)?;
+            faults::write_replay(self.stored, &summary, self.folder)?;
         }
         Ok(summary)
     }
@@ -250,7 +250,7 @@ impl<'a> Underway<'a> {
         let planned = self.prepared.plan.faults.len() as u32;
         async move {
             let mut before = 0;
-            let mut ticks = tokio::time::interval(REFRESH);
+            let mut ticks = tokio::time::interval(PROGRESS_INTERVAL);
             loop {
                 ticks.tick().await;
                 let counts = *counts.borrow();
@@ -259,7 +259,7 @@ impl<'a> Underway<'a> {
                 progress.update(&Now {
                     elapsed: Some(Duration::from_nanos(clock.now())),
                     total: Some(total),
-                    ops_per_second: Some((done - before) as f64 / REFRESH.as_secs_f64()),
+                    ops_per_second: Some((done - before) as f64 / PROGRESS_INTERVAL.as_secs_f64()),
                     ok: counts.ok,
                     fail: counts.fail,
                     info: counts.info,
@@ -277,7 +277,7 @@ impl<'a> Underway<'a> {
         *self.control.failed.borrow()
     }
 
-    /// Waits for the servers to recover, and then leaves the cluster alone.
+    /// Waits for the servers to recover, and then for the quiet period.
     async fn quiet(&mut self, summary: &nemesis::Summary) -> Result<()> {
         let spec = &self.prepared.spec;
         self.progress
@@ -301,7 +301,7 @@ impl<'a> Underway<'a> {
             )
             .0?;
         }
-        // The last look at the processes must not record these exits again.
+        // The final process check must not record these exits again.
         if let Some(ctx) = &self.nemesis {
             let processes = self
                 .prepared
@@ -336,7 +336,7 @@ impl<'a> Underway<'a> {
     }
 
     async fn final_reads(&mut self) -> Result<()> {
-        self.progress.phase("finale", "final reads");
+        self.progress.phase("read", "final reads");
         self.stored.marks.finale_start = self.clock.now();
         self.stored.keep(self.folder).await?;
         let (stop, mut stopped) = watch::channel(false);
@@ -345,11 +345,11 @@ impl<'a> Underway<'a> {
             .now()
             .saturating_sub(self.watchers.recent.written_at().unwrap_or(0));
         let is_hopeless = self.control.is_lost()
-            || self.has_failed() && Duration::from_nanos(since_write) >= HOPELESS_FINAL_READS;
+            || self.has_failed() && Duration::from_nanos(since_write) >= SHORT_FINAL_READS_TIMEOUT;
         let limit = if is_hopeless {
-            HOPELESS_FINAL_READS
+            SHORT_FINAL_READS_TIMEOUT
         } else {
-            FINALE
+            FINAL_READS_TIMEOUT
         };
         let bound = tokio::spawn(async move {
             tokio::time::sleep(limit).await;
@@ -377,14 +377,14 @@ impl<'a> Underway<'a> {
         let unheard: Vec<&str> = finale.unheard().map(|at| nodes[at].as_str()).collect();
         if !unheard.is_empty() {
             self.stored.run.not_exercised.push(format!(
-                "Final reads: not all were answered by {}, so what is only there counts as lost.",
+                "Final reads: {} did not respond to all of them, so data stored only there counts as lost.",
                 unheard.join(", ")
             ));
         }
         Ok(())
     }
 
-    /// Ends whoever watched and recorded; returns the remarks on the whole run.
+    /// Stops the observers and the recorder, compares the replicas, and returns the remarks on the whole run.
     async fn end(mut self) -> Result<Vec<String>> {
         let has_failed =
             self.has_failed() || self.prepared.spec.fail_fast && *self.violation.borrow();
@@ -395,7 +395,7 @@ impl<'a> Underway<'a> {
         if spec.nodes > 1 && self.prepared.environment.is_some() {
             let objects = replicas::chosen(self.prepared, &self.written);
             let why_not = if !spec.compare_replicas {
-                Some("the spec says so".to_owned())
+                Some("`compare_replicas` is false".to_owned())
             } else if objects.is_empty() {
                 Some("the system has no `own` reads for what was written".to_owned())
             } else {
@@ -432,7 +432,7 @@ impl<'a> Underway<'a> {
     }
 }
 
-/// The operations of the main phase, at the rate of the spec.
+/// Returns the generator of the load phase, paced at the spec's rate.
 fn generator(
     prepared: &Prepared,
     active: &ActiveFaults,
@@ -441,21 +441,21 @@ fn generator(
 ) -> TimeLimit {
     let paced = Stagger::new(
         prepared.spec.rate as f64,
-        ServerLoad::of(prepared, active, recent, recovering),
+        ServerLoad::wrap(prepared, active, recent, recovering),
         workloads::seed::stream(prepared.seed, "stagger"),
     );
-    // The schedule may overrun its time when faults take longer; not without end, though.
-    let most = prepared.spec.time.0 * 4 + Duration::from_secs(60);
-    TimeLimit::new(most, Box::new(paced))
+    // The plan may overrun `time` when faults are slow, but the overrun is bounded.
+    let max_time = prepared.spec.time.0 * 4 + Duration::from_secs(60);
+    TimeLimit::new(max_time, Box::new(paced))
 }
 
-/// The judgement that goes on with the run, by the checkers that can.
+/// Starts the checkers that support checking during the run.
 fn online(
     prepared: &Prepared,
     progress: &Progress,
     violated: watch::Sender<bool>,
 ) -> Result<Option<Online>> {
-    // What an archive lacked may be gone afterwards: that is known when the run is over.
+    // A restore may undo acknowledged writes, and which ones is known only after the run.
     let mut faults = prepared.plan.faults.iter();
     if faults.any(|fault| fault.traits().takes_back) {
         return Ok(None);
@@ -463,16 +463,17 @@ fn online(
     let spec = &prepared.spec;
     let checkers = super::workload::checkers(&spec.workloads)?;
     let budget = spec.check_budget();
-    Online::start(&checkers, budget, progress.clone(), violated)
-        .map_err(|error| Failure::harness(format!("no thread for judging: {error}")))
+    Online::start(&checkers, budget, progress.clone(), violated).map_err(|error| {
+        Failure::harness(format!("cannot start the online checker thread: {error}"))
+    })
 }
 
-/// Why the judgement during the run told nothing, if so.
+/// Returns a remark for each online checker that gave up.
 fn gave_up(verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>) -> Vec<String> {
     let verdicts = verdicts.unwrap_or_default().into_iter();
     verdicts
         .filter(|verdict| verdict.valid == Validity::Unknown)
-        .map(|verdict| format!("judging during the run gave up: {}", verdict.reason))
+        .map(|verdict| format!("checking during the run gave up: {}", verdict.reason))
         .collect()
 }
 
@@ -482,7 +483,7 @@ fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
     let remark = |exit: &FaultRecord| {
         let cause = last_words::cause(exit.error.as_deref().unwrap_or_default());
         format!(
-            "{} exited by itself at {}: {cause}",
+            "{} exited unexpectedly at {}: {cause}",
             exit.targets.join(", "),
             recovery::seconds(exit.time)
         )
@@ -490,20 +491,21 @@ fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
     exits.unique_by(|exit| &exit.targets).map(remark).collect()
 }
 
-/// What went otherwise than planned, one sentence each.
+/// Returns one remark for each fault that was not healed, and one if faults were skipped.
 fn remarks(summary: &nemesis::Summary) -> Vec<String> {
     let unhealed = summary.unhealed.iter();
     let unhealed = unhealed.map(|what| format!("not healed: {}", last_words::one_line(what)));
     let left_out = (summary.left_out > 0).then(|| {
         format!(
-            "{} of {} planned faults were left out: those before them took so long that twice the time was over",
+            "{} of {} planned faults were skipped, because earlier faults had used up twice the planned time",
             summary.left_out, summary.planned
         )
     });
     unhealed.chain(left_out).collect()
 }
 
-/// When a node could not be told anything, one sentence each. That of a reboot is told by the fault.
+/// Returns one remark for each period in which the controller could not reach a node. Reboots are reported by their
+/// faults.
 fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
     let gaps = prepared.environment.iter().flat_map(|env| env.gaps());
     let at = |moment: Instant| clock.time_of(moment) as f64 / 1e9;
@@ -523,8 +525,8 @@ fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
         .collect()
 }
 
-/// Sets `stop` when the flag turns true.
-async fn pass_on(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<bool>) {
+/// Sets `stop` when `interrupted` becomes true.
+async fn forward_flag(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<bool>) {
     if interrupted.wait_for(|happened| *happened).await.is_ok() {
         stop.send_replace(true);
     }

@@ -1,9 +1,9 @@
-//! What machine this is, for the report: a figure without its machine says nothing.
+//! Describes the local machine, since measurements mean little without their hardware.
 
 use itertools::Itertools;
 use std::fs;
 
-/// Name and value, in the order to show.
+/// Returns facts about the machine as names and values, in display order.
 pub fn facts() -> Vec<(String, String)> {
     let mut facts = Vec::new();
     let mut fact = |name: &str, value: Option<String>| {
@@ -23,15 +23,15 @@ pub fn facts() -> Vec<(String, String)> {
     facts
 }
 
-/// Bytes that programs can still take, where the system tells.
+/// Returns the available memory in bytes, if the kernel reports it.
 pub fn free_memory() -> Option<u64> {
     bytes("/proc/meminfo", "MemAvailable")
 }
 
-/// What a file of the system tells in kilobytes.
+/// Reads a field given in kilobytes from a file in `/proc`, and returns it in bytes.
 pub(super) fn bytes(path: &str, name: &str) -> Option<u64> {
-    let told = field(path, name)?;
-    let kilobytes: u64 = told.strip_suffix("kB")?.trim().parse().ok()?;
+    let reported = field(path, name)?;
+    let kilobytes: u64 = reported.strip_suffix("kB")?.trim().parse().ok()?;
     kilobytes.checked_mul(1 << 10)
 }
 

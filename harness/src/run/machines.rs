@@ -1,4 +1,4 @@
-//! Machines that are reached by ssh: which ones, and the environment that they make.
+//! Selects the remote machines of the `ssh` and `vagrant` environments, and opens an environment on them.
 
 use super::vagrant;
 use crate::exit::{Failure, Result};
@@ -11,25 +11,25 @@ use testbed::doctor::Wanted;
 use testbed::remote::inventory::{self, Home, Login};
 use testbed::remote::requirements::Requirements;
 
-/// What can be told of the machines without a word to any of them.
+/// Validates the inventory and the presence of the agent without contacting any machine.
 pub fn check(wanted: Wanted, spec: &Spec) -> Result<()> {
     if !wanted.elsewhere() {
         return Ok(());
     }
     match wanted {
-        // Which ones there are is known only to vagrant, which may have to make them.
+        // Only vagrant knows the machines, and it may have to create them first.
         Wanted::Vagrant => vagrant::folder(spec.inventory.as_deref()).map(|_| ())?,
         _ => logins("ssh", spec, &|_| {}).map(|_| ())?,
     }
     agent().map(|_| ())
 }
 
-/// The machines that a spec names, as many as it wants.
+/// Returns the first `spec.nodes` machines of the inventory.
 fn logins(name: &str, spec: &Spec, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     let listed = all(name, spec.inventory.as_deref(), note)?;
     if listed.len() < spec.nodes {
         return Err(Failure::usage(format!(
-            "nodes: {} are wanted, and {} are listed",
+            "nodes: {} are requested, but the inventory lists {}",
             spec.nodes,
             listed.len()
         )));
@@ -37,13 +37,13 @@ fn logins(name: &str, spec: &Spec, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     Ok(listed.into_iter().take(spec.nodes).collect())
 }
 
-/// All machines of `ssh` or `vagrant`. `note` is told what takes long.
+/// Returns all machines of `ssh` or `vagrant`. `note` receives progress messages for slow steps.
 pub fn all(name: &str, inventory: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     match name {
         "vagrant" => vagrant::logins(inventory, note),
         _ => {
             let path = inventory
-                .ok_or_else(|| Failure::usage("--env ssh: name the machines by --hosts FILE"))?;
+                .ok_or_else(|| Failure::usage("--env ssh: list the machines with --hosts FILE"))?;
             let origin = path.display().to_string();
             let text = crate::spec::settings(path)?;
             inventory::read(&text, &origin, &Home::here()).map_err(Failure::usage)
@@ -51,15 +51,16 @@ pub fn all(name: &str, inventory: Option<&Path>, note: &dyn Fn(&str)) -> Result<
     }
 }
 
-/// `shakedown-agent` beside this program.
+/// Returns the path of `shakedown-agent`, which must be next to this program.
 fn agent() -> Result<PathBuf> {
     let agent = super::program::beside("shakedown-agent")?;
-    match agent.is_file() {
-        true => Ok(agent),
-        false => Err(Failure::usage(format!(
+    if agent.is_file() {
+        Ok(agent)
+    } else {
+        Err(Failure::usage(format!(
             "{} is missing: cargo build --release -p agent",
             agent.display()
-        ))),
+        )))
     }
 }
 
@@ -73,7 +74,7 @@ pub async fn open(
     open_for(name, spec, dir, binary, Requirements::default(), progress).await
 }
 
-/// The same for a store that needs more of them than strata does.
+/// Like [`open`], for a store with additional requirements on the machines.
 pub async fn open_for(
     name: &str,
     spec: &Spec,
@@ -86,7 +87,7 @@ pub async fn open_for(
     progress.phase(
         "machines",
         &format!(
-            "{} of {name}: looked at, and brought what they lack",
+            "{} on {name}: checking requirements and uploading files",
             spec.nodes
         ),
     );
@@ -107,7 +108,7 @@ pub async fn open_for(
     Ok(machines)
 }
 
-/// Undoes what runs left on the machines; what each of them says, by its node.
+/// Cleans up what runs left on the machines, and returns each machine's label and report.
 pub async fn heal(logins: Vec<Login>) -> Vec<(String, testbed::Result<Option<String>>)> {
     let healing = logins.into_iter().map(|login| async move {
         let node = format!("{} ({})", login.node, login.host);
@@ -121,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn machines_are_as_many_as_are_wanted_or_it_is_said() {
+    fn the_inventory_must_list_enough_machines() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("hosts.yaml");
         std::fs::write(&path, "hosts: [{host: a}, {host: b}, {host: c}]").unwrap();
@@ -132,7 +133,7 @@ mod tests {
         };
         assert_eq!(logins("ssh", &spec(2), &|_| {}).unwrap().len(), 2);
         let error = logins("ssh", &spec(4), &|_| {}).unwrap_err().to_string();
-        assert_eq!(error, "nodes: 4 are wanted, and 3 are listed");
+        assert_eq!(error, "nodes: 4 are requested, but the inventory lists 3");
         let error = logins("ssh", &Spec::default(), &|_| {})
             .unwrap_err()
             .to_string();

@@ -1,7 +1,7 @@
-//! A run, from a spec to a judged folder. [`test()`] reads as its phases.
+//! A single run, from its spec to its verdict. Start at [`test()`], which lists the phases.
 //!
-//! The folder is written as the run goes on, so whatever happens, what was recorded before it can be
-//! judged later with `shakedown analyze`.
+//! The run directory is written as the run progresses, so even an aborted run can be checked later with `shakedown
+//! analyze`.
 
 pub(crate) mod background;
 mod backups;
@@ -33,7 +33,7 @@ mod suspect;
 mod upgrade;
 pub(crate) mod upkeep;
 pub mod vagrant;
-mod warm;
+mod warm_up;
 pub mod watched;
 mod watchers;
 pub mod workload;
@@ -51,14 +51,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::Node;
 
-/// Limit for the cluster to come up and elect a leader: some systems take half a minute.
-pub(crate) const READY: Duration = Duration::from_secs(90);
+/// Timeout for the cluster to start and elect a leader. Some systems take half a minute.
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Maximum number of bytes to download from a remote server's log.
 const MAX_REMOTE_LOG_BYTES: u64 = 64 << 20;
 
-/// Runs one test. The folder exists from the first phase on; its path is printed before anything else
-/// happens, so that it can be found whatever comes.
+/// Runs one test. The caller has already created the run directory and printed its path, so that it can be found after
+/// any failure.
 pub async fn test(
     prepared: Prepared,
     folder: Folder,
@@ -69,9 +69,9 @@ pub async fn test(
     let (mut stored, processes) = match begin(&prepared, &folder, progress).await {
         Ok(begun) => begun,
         Err(failure) => {
-            // Machines that are held must not stay so. What failed first is what is told.
+            // Release the machines. The original error is the one that is returned.
             if let Err(other) = prepared.teardown().await {
-                tracing::error!(%other, "not everything was undone");
+                tracing::error!(%other, "teardown failed");
             }
             return Err(failure);
         }
@@ -92,7 +92,7 @@ pub async fn test(
             interrupt,
         )
         .await?;
-        remarks.extend(server_checks::last_look(prepared, folder, stored.marks.end).await?);
+        remarks.extend(server_checks::record_late_exits(prepared, folder, stored.marks.end).await?);
         Ok::<_, Failure>(remarks)
     };
     let recorded = recording.await;
@@ -101,12 +101,12 @@ pub async fn test(
     }
     progress.phase("collect", "logs");
     let missing = collect(&prepared, &folder).await;
-    crash_points::keep(&prepared, &folder).await;
+    crash_points::save(&prepared, &folder).await;
     stored.run.data_bytes = data_bytes(&prepared).await;
     stored.run.misunderstood = prepared.system.misunderstood();
     stored.run.failed_helpers = prepared.system.failed_helpers();
     describe_machines(&prepared, &mut stored).await;
-    // This destroys the cluster, so it comes after every look at it.
+    // This destroys the cluster, so it comes after all other inspections.
     let recorded = match recorded {
         Ok(remarks) => backups::verify(&prepared, &folder, processes, progress, interrupt)
             .await
@@ -118,7 +118,7 @@ pub async fn test(
     if prepared.elsewhere().is_some() {
         stored.run.missing_logs = missing;
         if let Err(failure) = torn_down {
-            // A machine that is out of reach undoes everything by itself; what was recorded is judged all the same.
+            // An unreachable machine cleans up by itself, and the recorded history can still be checked.
             let remark = failure.to_string();
             progress.note(&remark);
             stored.run.remarks.push(remark);
@@ -129,14 +129,14 @@ pub async fn test(
     recorded?;
     torn_down?;
 
-    // Judging is computation: it must not hold up the runtime's threads.
+    // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
     tokio::task::spawn_blocking(move || judge::judge(folder, &spec, &progress))
         .await
-        .map_err(|error| Failure::harness(format!("judging ended abnormally: {error}")))?
+        .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }
 
-/// Writes down what is to be run, before anything of it is.
+/// Stores the spec and the system's description before anything is started.
 async fn begin(
     prepared: &Prepared,
     folder: &Folder,
@@ -145,7 +145,7 @@ async fn begin(
     let mut stored = prepared.stored(folder)?;
     describe_machines(prepared, &mut stored).await;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
-        // What it said is part of what was tested.
+        // The description is part of what was tested.
         let copy = folder.path().join("system.yaml");
         std::fs::write(copy, &description.text).context("keep the system's description")?;
         stored.files = files::keep(description, &prepared.spec, folder.path())?;
@@ -164,7 +164,8 @@ async fn begin(
     Ok((stored, Arc::new(journal)))
 }
 
-/// What the machines are and how their clocks go; once more at the end, when more is known of the clocks.
+/// Records the machines' properties and clock offsets. It is called again at the end, when the clock estimates are
+/// better.
 async fn describe_machines(prepared: &Prepared, stored: &mut Stored) {
     let Some(environment) = &prepared.environment else {
         return;
@@ -199,22 +200,25 @@ async fn deploy(
             processes.started(&servers.start(node.id()).await?)?;
         }
     }
-    servers::wait_ready(prepared.system.as_ref(), READY, |why| progress.note(why)).await?;
+    servers::wait_ready(prepared.system.as_ref(), READY_TIMEOUT, |why| {
+        progress.note(why)
+    })
+    .await?;
     testbed::disk::finish_setup(environment.as_ref()).await?;
     filesystem::apply(prepared).await
 }
 
-/// Copies the servers' logs into the run folder, unless they were written there. A log that is missing is worth
-/// a line, not a failure; they are returned.
+/// Copies the servers' logs into the run directory, unless they were written there. A missing log does not fail the
+/// run; one message is returned for each.
 async fn collect(prepared: &Prepared, folder: &Folder) -> Vec<String> {
     let mut missing = Vec::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let servers = prepared.system.servers();
         let logs = servers.map(|servers| servers.processes().logs(node.id()));
         for file in logs.into_iter().flatten() {
-            if let Err(error) = keep(node.as_ref(), &file, folder).await {
+            if let Err(error) = download_log(node.as_ref(), &file, folder).await {
                 let log = format!("{}: {}: {error:#}", node.id(), file.display());
-                tracing::warn!("not kept: {log}");
+                tracing::warn!("cannot collect a log: {log}");
                 missing.push(log);
             }
         }
@@ -222,16 +226,16 @@ async fn collect(prepared: &Prepared, folder: &Folder) -> Vec<String> {
     missing
 }
 
-async fn keep(node: &dyn Node, file: &Path, folder: &Folder) -> anyhow::Result<()> {
-    let name = file.file_name().context("it has no name")?;
+async fn download_log(node: &dyn Node, file: &Path, folder: &Folder) -> anyhow::Result<()> {
+    let name = file.file_name().context("the path has no file name")?;
     let kept = folder.node(node.id().as_str())?.join(name);
-    // A log that was written here is not copied onto itself.
-    let is_it = |kept: PathBuf| file.canonicalize().is_ok_and(|file| file == kept);
-    if kept.canonicalize().is_ok_and(is_it) {
+    // Do not copy a local log onto itself.
+    let is_same_file = |kept: PathBuf| file.canonicalize().is_ok_and(|file| file == kept);
+    if kept.canonicalize().is_ok_and(is_same_file) {
         return Ok(());
     }
     let end = node.bytes(file).await?;
-    // Of a log that is beyond all measure the end tells most.
+    // If the log is too large, its end is the most useful part.
     let bytes = node
         .read(
             file,
@@ -242,14 +246,14 @@ async fn keep(node: &dyn Node, file: &Path, folder: &Folder) -> anyhow::Result<(
     Ok(std::fs::write(kept, bytes)?)
 }
 
-/// Of the largest node's folder; `None` where there are no nodes, or one can't be looked at.
+/// Returns the size of the largest node directory, or `None` if there are no nodes or one cannot be inspected.
 async fn data_bytes(prepared: &Prepared) -> Option<u64> {
-    let mut most = None;
+    let mut largest = None;
     for node in prepared.environment.as_ref()?.nodes() {
-        most = most.max(Some(node.bytes(node.dir()).await.ok()?));
+        largest = largest.max(Some(node.bytes(node.dir()).await.ok()?));
     }
-    most
+    largest
 }
 
-// Where it was found before.
+// Re-exported at its former path for compatibility.
 pub use crate::spec::stored;

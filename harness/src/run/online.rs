@@ -1,7 +1,7 @@
-//! Judges the history while it is recorded: a violation is told when it happens, not when the run is over.
+//! Checks the history while it is recorded, so that a violation is reported when it happens.
 //!
-//! Checkers that can do so get every event, on a thread of their own. What they say is news; the verdict of the run is
-//! that of the recorded file, which all checkers read when the run is over.
+//! The checkers that support this receive every event on a separate thread. Their results are only an early warning:
+//! the verdict of the run comes from the recorded file, which all checkers read afterwards.
 
 use crate::progress::Progress;
 use checker::{Budget, Checker, Event, Validity, Verdict, Watch};
@@ -11,17 +11,16 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use tokio::sync::watch;
 
-/// So many events may wait to be judged. With more the judgement can't keep up, and is given up: it must not take
-/// the memory of the run.
-const WAITING_MAX: usize = 500_000;
+/// Maximum number of queued events. Beyond this, online checking is abandoned so that it cannot exhaust the memory.
+const MAX_QUEUED_EVENTS: usize = 500_000;
 
-/// The judgement of a run that goes on.
+/// The online checkers of a run in progress.
 pub struct Online {
     events: Events,
     thread: JoinHandle<Vec<Verdict>>,
 }
 
-/// Where events are handed in.
+/// A handle for submitting events to the online checkers.
 #[derive(Clone)]
 pub struct Events {
     sender: Sender<Event>,
@@ -29,17 +28,17 @@ pub struct Events {
 }
 
 impl Events {
-    /// Hands in the next event; false when nobody judges any more.
+    /// Submits the next event. Returns false if online checking has stopped.
     #[must_use]
     pub fn send(&self, event: &Event) -> bool {
-        self.waiting.fetch_add(1, Ordering::Relaxed) < WAITING_MAX
+        self.waiting.fetch_add(1, Ordering::Relaxed) < MAX_QUEUED_EVENTS
             && self.sender.send(event.clone()).is_ok()
     }
 }
 
 impl Online {
-    /// Begins, with the checkers that can judge while history is made; `None` if there is none. `violated` is set to
-    /// true when one is certain of a violation.
+    /// Starts the checkers that support online checking, or returns `None` if none does. `violated` is set to true when
+    /// one of them proves a violation.
     pub fn start(
         checkers: &[Box<dyn Checker>],
         budget: Budget,
@@ -67,14 +66,12 @@ impl Online {
         self.events.clone()
     }
 
-    /// What was found, one verdict of each checker; everything handed in is judged.
+    /// Waits until all submitted events are checked, and returns each checker's verdict.
     pub fn finish(self) -> Vec<Verdict> {
         drop(self.events);
-        self.thread.join().unwrap_or_else(|_| {
-            vec![Verdict::unknown(
-                "the judgement during the run ended abnormally",
-            )]
-        })
+        self.thread
+            .join()
+            .unwrap_or_else(|_| vec![Verdict::unknown("the online checker panicked")])
     }
 }
 
@@ -139,24 +136,24 @@ mod tests {
 
     fn judged(read: i64) -> (Vec<Verdict>, bool) {
         let checkers = checker::checkers_for("cas-register").unwrap();
-        let (violated, news) = watch::channel(false);
+        let (violated, violation) = watch::channel(false);
         let progress = Progress::new(true);
         let online = Online::start(&checkers, Budget::default(), progress, violated)
             .unwrap()
             .unwrap();
-        let hand_in = online.events();
+        let sender_handle = online.events();
         for event in events(read) {
-            assert!(hand_in.send(&event));
+            assert!(sender_handle.send(&event));
         }
-        drop(hand_in);
+        drop(sender_handle);
         let verdicts = online.finish();
-        (verdicts, *news.borrow())
+        (verdicts, *violation.borrow())
     }
 
     #[test]
-    fn what_is_recorded_is_judged_by_who_can() {
+    fn only_online_checkers_receive_the_events() {
         let (verdicts, _) = judged(1);
-        // Statistics are made at the end only.
+        // The `stats` checker does not run online.
         assert_eq!(verdicts.len(), 1);
         assert_eq!(verdicts[0].valid, Validity::Valid);
     }

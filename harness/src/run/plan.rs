@@ -1,4 +1,4 @@
-//! The seed of a run, and its plan of faults.
+//! Chooses the seed of a run and builds its fault plan.
 
 use crate::exit::{Failure, Result};
 use crate::spec::{Span, Spec};
@@ -45,7 +45,8 @@ pub(crate) fn plan_for(
     Ok(plan)
 }
 
-/// The plan of faults: the spec's own, or that of the seed. One that can't be followed is refused.
+/// Returns the fault plan: the spec's schedule, or else one generated from the seed. Rejects a plan that cannot be
+/// followed.
 pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     if !spec.schedule.is_empty() {
         let mut plan = Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule);
@@ -59,7 +60,7 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     let mut plan = schedule.plan(seed).map_err(|error| match stretch {
         1 => Failure::usage(format!("nemesis: {error}")),
         _ => Failure::usage(format!(
-            "nemesis: with the time divided by the stretch of {stretch}, {error}"
+            "nemesis: with the time divided by `stretch` ({stretch}), {error}"
         )),
     })?;
     plan.duration_ms = spec.time.millis();
@@ -79,11 +80,11 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     Ok(plan)
 }
 
-/// A seed for a run that names none.
+/// Returns a seed for a run that does not specify one.
 pub fn fresh_seed() -> u64 {
     let time = std::time::SystemTime::UNIX_EPOCH
         .elapsed()
         .unwrap_or(Duration::ZERO);
-    // Short enough to be typed again.
+    // Keep it short enough to type.
     workloads::seed::derive(time.as_nanos() as u64, "seed") % 1_000_000_000
 }

@@ -1,7 +1,7 @@
-//! What the store holds before a run begins, so that it has something to recover: values that no workload uses.
+//! Fills the store before a run, under keys that no workload uses, so that it has state to recover.
 //!
-//! A store of a few keys recovers in no time from anything; images and increments differ only when there is a state
-//! that most of the run leaves alone. Nothing of this is recorded or judged.
+//! A store with a few keys recovers instantly from anything. Full and incremental snapshots differ only if most of the
+//! state is unchanged during the run. These writes are neither recorded nor checked.
 
 use super::prepare::Prepared;
 use crate::exit::Result;
@@ -16,55 +16,55 @@ use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::FILLING;
 
-/// Bytes of one value.
+/// Size of one value in bytes.
 pub(crate) const VALUE: u64 = 1_024;
-/// Writers.
+/// Number of concurrent writers.
 const CLIENTS: usize = 16;
-/// After a write that did not succeed, before it is tried at the next node: there may be one alone that takes writes.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Bound for all of it, besides what each MiB may take.
-const PATIENCE: Duration = Duration::from_secs(20);
-const PATIENCE_PER_MIB: Duration = Duration::from_secs(2);
+/// Pause before a failed write is retried on the next node. Some stores accept writes on only one node.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Base timeout of the prefill, to which a time per MiB is added.
+const BASE_TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT_PER_MIB: Duration = Duration::from_secs(2);
 
-/// Writes in a second that estimates reckon with: of a store that answers at once, on two cores.
-const USUAL_RATE: f64 = 4_000.0;
-/// Between two lines of progress.
-const REFRESH: Duration = Duration::from_millis(250);
+/// Writes per second assumed in estimates, typical of a fast store on two cores.
+const TYPICAL_RATE: f64 = 4_000.0;
+/// Interval between progress updates.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long the prefill and the overwrites of a spec take, roughly.
+/// Estimates the duration of a spec's prefill and overwrites.
 pub(crate) fn expected_time(spec: &Spec) -> Duration {
     let described = systems::registry::described(&spec.system).ok().flatten();
     let rate = match described.map(|description| description.server.late_after) {
-        // A usual answer takes about a tenth of a late one.
-        Some(Some(late)) => USUAL_RATE.min(CLIENTS as f64 * 10.0 / late.0.as_secs_f64()),
-        Some(None) => USUAL_RATE / 2.0,
-        None => USUAL_RATE,
+        // A typical response takes about a tenth of `late-after`.
+        Some(Some(late)) => TYPICAL_RATE.min(CLIENTS as f64 * 10.0 / late.0.as_secs_f64()),
+        Some(None) => TYPICAL_RATE / 2.0,
+        None => TYPICAL_RATE,
     };
     let writes = spec.prefill.0.div_ceil(VALUE) + spec.overwrites.unwrap_or_default();
     Duration::from_secs((writes as f64 / rate) as u64)
 }
 
-/// Writes about so many bytes, and then the overwrites of the spec. Why it was less, if it was.
+/// Writes about `bytes` bytes, followed by the spec's overwrites. Returns an explanation if less was written.
 pub async fn run(prepared: &Prepared, bytes: u64) -> Result<Option<String>> {
     shown(prepared, bytes, &Progress::new(true)).await
 }
 
-/// The same, showing how far it is.
+/// Like [`run`], with a progress display.
 pub async fn shown(prepared: &Prepared, bytes: u64, progress: &Progress) -> Result<Option<String>> {
     let (system, spec) = (prepared.system.as_ref(), &prepared.spec);
     if !takes_texts(system) {
         return Ok(Some(
-            "left out, since this system can't be told to write texts".into(),
+            "skipped, because this system cannot write string values".into(),
         ));
     }
     let mut writes = Writes::filling(bytes, spec.deadline.0);
     writes.count += spec.overwrites.unwrap_or_default();
-    let patience = PATIENCE + PATIENCE_PER_MIB * ((writes.count * VALUE) >> 20) as u32;
+    let time_limit = BASE_TIMEOUT + TIMEOUT_PER_MIB * ((writes.count * VALUE) >> 20) as u32;
     let written = writes
         .make_shown(
             system,
             &prepared.nodes(),
-            Instant::now() + patience.max(10 * expected_time(spec)),
+            Instant::now() + time_limit.max(10 * expected_time(spec)),
             progress,
         )
         .await?;
@@ -75,27 +75,27 @@ pub(crate) fn takes_texts(system: &dyn System) -> bool {
     system.supports(&Writes::filling(VALUE, Duration::ZERO).op(0))
 }
 
-/// A fixed number of writes, the same whenever they are made.
+/// A deterministic sequence of writes.
 pub(crate) struct Writes {
     pub count: u64,
     pub keys: u64,
-    /// So many at the beginning write one key after the other; the rest hit keys at random.
+    /// Number of initial writes that go to consecutive keys. The rest go to random keys.
     pub in_order: u64,
     pub seed: u64,
     pub bytes: usize,
     pub clients: usize,
-    /// In a second; none: as fast as they are taken.
+    /// Writes per second, or `None` for as fast as the store accepts them.
     pub rate: Option<f64>,
     pub deadline: Duration,
-    /// How many have been begun.
+    /// Number of writes that have been started.
     pub begun: AtomicU64,
 }
 
-/// How long each write took, in milliseconds; or why not all could be made.
+/// The latency of each write in milliseconds, or the reason why the writes were not completed.
 pub(crate) type Written = std::result::Result<Vec<f64>, String>;
 
 impl Writes {
-    /// Those that make a state of so many bytes.
+    /// Returns the writes that create `bytes` bytes of state.
     pub fn filling(bytes: u64, deadline: Duration) -> Self {
         let count = bytes.div_ceil(VALUE);
         Self {
@@ -112,9 +112,10 @@ impl Writes {
     }
 
     fn op(&self, number: u64) -> Op {
-        let key = match number < self.in_order {
-            true => number,
-            false => workloads::seed::derive(self.seed ^ number, "key") % self.keys.max(1),
+        let key = if number < self.in_order {
+            number
+        } else {
+            workloads::seed::derive(self.seed ^ number, "key") % self.keys.max(1)
         };
         Op::Write {
             key: Key::Int(FILLING + key as i64),
@@ -122,7 +123,7 @@ impl Writes {
         }
     }
 
-    /// A write that fails is tried again until `end`.
+    /// Performs the writes, retrying failed ones until `end`.
     pub async fn make(
         &self,
         system: &dyn System,
@@ -137,7 +138,7 @@ impl Writes {
         Ok(all.map(|latencies| latencies.concat()))
     }
 
-    /// The same, showing how far it is and how long the rest takes at that pace.
+    /// Like [`Self::make`], and shows the progress and the estimated remaining time.
     pub async fn make_shown(
         &self,
         system: &dyn System,
@@ -145,12 +146,12 @@ impl Writes {
         end: Instant,
         progress: &Progress,
     ) -> Result<Written> {
-        let (start, mut making) = (
+        let (start, mut writing) = (
             Instant::now(),
             std::pin::pin!(self.make(system, nodes, end)),
         );
         loop {
-            if let Ok(written) = tokio::time::timeout(REFRESH, &mut making).await {
+            if let Ok(written) = tokio::time::timeout(PROGRESS_INTERVAL, &mut writing).await {
                 return written;
             }
             let (count, begun) = (self.count, self.begun.load(Ordering::Relaxed));
@@ -187,7 +188,8 @@ impl Writes {
                 let reason = match client.invoke(&op, self.deadline).await {
                     Outcome::Ok(_) => break,
                     Outcome::Info(reason) if self.in_order == 0 => {
-                        // It may be in the log, which is not to get longer than `count`: another write is left out for it.
+                        // The write may be in the log, which must not grow beyond `count` entries. Skip another write
+                        // to compensate.
                         self.begun.fetch_add(1, Ordering::Relaxed);
                         reason
                     }
@@ -200,14 +202,14 @@ impl Writes {
                     )));
                 }
                 client.disconnect();
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
                 node += 1;
-                // One that can't be reached is told by the next write on the old connection.
+                // If the node is unreachable, the next write on the old client reports the error.
                 if let Ok(other) = system.connect(&nodes[node % nodes.len()]).await {
                     client = other;
                 }
             }
-            // Only of a paced load do they say anything.
+            // Latencies are meaningful only at a fixed rate.
             if self.rate.is_some() {
                 latencies.push(sent.elapsed().as_secs_f64() * 1e3);
             }
@@ -215,7 +217,7 @@ impl Writes {
     }
 }
 
-/// A value of so many bytes that is different for every number.
+/// Returns a value of `bytes` bytes that is derived from `number`.
 pub(super) fn filler(number: u64, bytes: usize) -> String {
     let mut text = String::with_capacity(bytes + 16);
     let mut word = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;

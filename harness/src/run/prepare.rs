@@ -1,4 +1,4 @@
-//! From a checked spec to a run that can begin: its environment is made, with all that its faults need.
+//! Prepares a validated spec for a run: creates the environment, with the disks and clocks that its faults need.
 
 use super::program::Binary;
 use super::{crash_points, filesystem, machines, prefill, workload};
@@ -22,27 +22,27 @@ pub use super::checked::{Checked, check, wanted};
 pub(crate) use super::plan::plan_for;
 pub use super::plan::{fresh_seed, plan};
 
-/// A run that can begin.
+/// A run that is ready to start.
 pub struct Prepared {
     pub spec: Spec,
     pub seed: u64,
     pub system: Arc<dyn System>,
     pub workload: Box<dyn Workload>,
     pub plan: Plan,
-    /// What probes ask, if the system has anything for them.
+    /// The requests that probes send, if the system supports any.
     pub probes: Option<Requests>,
     /// Absent for a system without servers.
     pub environment: Option<Arc<dyn Environment>>,
     pub choice: Choice,
     pub(super) binary: Binary,
-    /// Why some of the usual faults can't be had.
+    /// For each default fault that is unavailable, the reason.
     pub(super) missing: Vec<String>,
     /// Present if the run is a round of an exploration. `plan` then has only the faults that are mixed in.
     pub(super) explorer: Option<Arc<Explorer>>,
 }
 
 impl Checked {
-    /// Builds the environment in `dir` and settles the plan.
+    /// Creates the environment in `dir` and builds the fault plan.
     pub async fn prepare(
         self,
         seed: u64,
@@ -52,7 +52,9 @@ impl Checked {
     ) -> Result<Prepared> {
         let (mut kinds, missing) = self.faults_in(&choice.name)?;
         for fault in &missing {
-            progress.note(&format!("left out, since it can't be had here: {fault}"));
+            progress.note(&format!(
+                "skipping a fault that is unavailable here: {fault}"
+            ));
         }
         let Checked {
             mut spec,
@@ -61,10 +63,10 @@ impl Checked {
             explorer,
             ..
         } = self;
-        let most = (spec.rate as f64 * spec.time.0.as_secs_f64()) as u64;
-        if most < spec.min_ops {
+        let max_ops = (spec.rate as f64 * spec.time.0.as_secs_f64()) as u64;
+        if max_ops < spec.min_ops {
             progress.note(&format!(
-                "this can only end as unknown: rate and time allow for {most} operations, and min_ops asks for {}",
+                "the verdict will be unknown: rate and time allow {max_ops} operations, but min_ops requires {}",
                 spec.min_ops
             ));
         }
@@ -75,7 +77,7 @@ impl Checked {
             progress.note(warning);
         }
         if !prefill::takes_texts(system.as_ref()) && spec.background.take().is_some() {
-            progress.note("background: left out, since this system can't be told to write texts");
+            progress.note("background: skipped, because this system cannot write string values");
         }
         let plan = match explorer {
             Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,
@@ -84,7 +86,7 @@ impl Checked {
         // An exploration needs faulty disks, whatever its other faults are.
         kinds.extend(explorer.as_ref().map(|_| Kind::DiskError));
         let workload = workload::by_names(&spec.workloads)?;
-        // With a workload of its own: that of the run remembers what it has made.
+        // Use a separate instance, because a workload remembers the operations that it has generated.
         let load = workloads::simulate::operations(workload::by_names(&spec.workloads)?.as_ref());
         let probes = Requests::choose(|op| system.supports(op), &load);
         let name = choice.name.as_str();
@@ -100,7 +102,7 @@ impl Checked {
             && let Err(error) = equip(environment.as_ref(), system.as_ref(), &kinds, &spec).await
         {
             if let Err(other) = environment.teardown().await {
-                tracing::error!(%other, "not everything was undone");
+                tracing::error!(%other, "teardown failed");
             }
             return Err(Failure::usage(error));
         }
@@ -136,8 +138,8 @@ async fn equip(
         });
         try_join_all(mounting).await?;
         if system.shares_folder() {
-            let folder = systems::shared_folder(nodes[0].as_ref());
-            environment.mount_shared_disk(&folder).await?;
+            let directory = systems::shared_folder(nodes[0].as_ref());
+            environment.mount_shared_disk(&directory).await?;
         }
     }
     if kinds.contains(&Kind::Clock) {
@@ -156,7 +158,7 @@ impl Prepared {
         (1..=self.spec.nodes).map(NodeId::numbered).collect()
     }
 
-    /// The clients with these numbers, which are dealt to the nodes in turn.
+    /// Connects the clients with these numbers, assigning them to nodes round-robin.
     pub(super) async fn clients(&self, numbers: Range<usize>) -> Result<Vec<Box<dyn Client>>> {
         let (nodes, mut clients) = (self.nodes(), Vec::new());
         for number in numbers {
@@ -165,7 +167,7 @@ impl Prepared {
         Ok(clients)
     }
 
-    /// What faults work with; without an environment there is nothing to break.
+    /// Returns the context for injecting faults, or `None` if the system has no environment.
     pub(super) fn nemesis(&self, clock: Clock, processes: Arc<ProcessJournal>) -> Option<Context> {
         Some(Context {
             env: self.environment.clone()?,
@@ -182,25 +184,25 @@ impl Prepared {
             .map_or("no environment", |environment| environment.name())
     }
 
-    /// The environment's name, if its nodes are other machines.
+    /// Returns the environment's name if its nodes are remote machines.
     pub fn elsewhere(&self) -> Option<&str> {
         let known = environments::by_name(self.environment_name())?;
         known.elsewhere.then_some(known.name)
     }
 
-    /// Ends everything that runs. Idempotent.
+    /// Stops all processes and removes the environment. This is idempotent.
     pub async fn teardown(&self) -> Result<()> {
         let Some(environment) = &self.environment else {
             return Ok(());
         };
         let ended = environment.teardown().await;
-        if let Some(folder) = environment.client_folder() {
+        if let Some(directory) = environment.client_folder() {
             let nodes = self
                 .nodes()
                 .into_iter()
-                .map(|node| folder.join(node.as_str()));
-            for folder in nodes.chain([folder.to_owned()]) {
-                testbed::container::clean_up(&folder)?;
+                .map(|node| directory.join(node.as_str()));
+            for directory in nodes.chain([directory.to_owned()]) {
+                testbed::container::clean_up(&directory)?;
             }
         }
         Ok(ended?)

@@ -1,4 +1,4 @@
-//! What the servers run: a figure, or a verdict, without its program says nothing.
+//! Identifies the server program, so that every verdict and measurement can be attributed to a build.
 
 use crate::exit::{At as _, Failure, Result};
 use crate::spec::Spec;
@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use systems::System;
 use testbed::content;
 
-/// For a program to say what it was built of, which takes no time.
-const SAID_WITHIN: Duration = Duration::from_secs(5);
-const SAID_MOST: u64 = 1 << 10;
-const LOOK: Duration = Duration::from_millis(2);
+/// Timeout for `strata sources`, which normally returns at once.
+const SOURCES_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_SOURCES_BYTES: u64 = 1 << 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The store that this program carries: told by its own sources, so that a change of the harness makes no other store
-/// of it.
+/// Returns the identity of the built-in strata. It is a hash of strata's own sources, so a change to the harness does
+/// not affect it.
 pub fn carried() -> Program {
     Program {
         path: "shakedown strata".into(),
@@ -25,7 +25,7 @@ pub fn carried() -> Program {
     }
 }
 
-/// The program at this path. A file that has not changed is read once.
+/// Identifies the program at this path by its contents. An unchanged file is hashed only once.
 pub fn identify(path: &Path) -> Result<Program> {
     let content = content::of(path).harness_at(path)?;
     Ok(Program {
@@ -35,7 +35,7 @@ pub fn identify(path: &Path) -> Result<Program> {
     })
 }
 
-/// What a build of strata says of its sources, as [`carried`] has it. One of before says nothing.
+/// Returns the source hash that a strata binary reports, as in [`carried`]. Older builds report none.
 pub fn sources(path: &Path) -> Option<String> {
     let mut child = Command::new(path)
         .arg("sources")
@@ -44,11 +44,11 @@ pub fn sources(path: &Path) -> Option<String> {
         .stderr(Stdio::null())
         .spawn()
         .ok()?;
-    wait(&mut child, SAID_WITHIN).ok()??;
-    let mut said = String::new();
-    let most = child.stdout.take()?.take(SAID_MOST);
-    BufReader::new(most).read_line(&mut said).ok()?;
-    let hash = said.trim();
+    wait(&mut child, SOURCES_TIMEOUT).ok()??;
+    let mut line = String::new();
+    let limited = child.stdout.take()?.take(MAX_SOURCES_BYTES);
+    BufReader::new(limited).read_line(&mut line).ok()?;
+    let hash = line.trim();
     let is_hash = hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit());
     is_hash.then(|| hash.to_owned())
 }
@@ -56,24 +56,24 @@ pub fn sources(path: &Path) -> Option<String> {
 /// The server program.
 #[derive(Clone)]
 pub(super) enum Binary {
-    /// `shakedown` itself: it has strata in it.
-    Carried,
-    /// `strata` beside `shakedown`, which is what other machines are given: a tenth of the size.
+    /// `shakedown` itself, which contains strata.
+    BuiltIn,
+    /// The `strata` next to `shakedown`. Remote machines get this one, because it is a tenth of the size.
     Beside(PathBuf),
-    /// What was asked for.
+    /// A program that the user specified.
     Named(PathBuf),
 }
 
 impl Binary {
-    /// None: this program.
+    /// Returns the program's path, or `None` for the built-in strata.
     pub fn path(&self) -> Option<&Path> {
         match self {
-            Binary::Carried => None,
+            Binary::BuiltIn => None,
             Binary::Beside(path) | Binary::Named(path) => Some(path),
         }
     }
 
-    /// What the servers run, if the system has any.
+    /// Identifies the server program, if the system has one.
     pub fn program(&self, spec: &Spec, system: &dyn System) -> Result<Option<Program>> {
         let described = systems::registry::described(&spec.system)?;
         let mut program = match self.path().or(system.program()) {
@@ -88,14 +88,14 @@ impl Binary {
     }
 }
 
-/// The place of another program of ours, beside this one.
+/// Returns the path of a program in the same directory as this one.
 pub(super) fn beside(name: &str) -> Result<PathBuf> {
     let program = std::env::current_exe()
-        .map_err(|error| Failure::harness(format!("own program: {error}")))?;
+        .map_err(|error| Failure::harness(format!("cannot locate this executable: {error}")))?;
     Ok(program.with_file_name(name))
 }
 
-/// How a child ended; `None`: not within the limit, so it was killed.
+/// Waits for a child to exit. After `limit`, kills it and returns `None`.
 pub(super) fn wait(child: &mut Child, limit: Duration) -> std::io::Result<Option<ExitStatus>> {
     let end = Instant::now() + limit;
     while child.try_wait()?.is_none() {
@@ -103,7 +103,7 @@ pub(super) fn wait(child: &mut Child, limit: Duration) -> std::io::Result<Option
             child.kill()?;
             return child.wait().map(|_| None);
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     child.try_wait()
 }
@@ -113,13 +113,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_told_by_its_content() {
+    fn a_program_is_identified_by_its_content() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("server");
         std::fs::write(&path, "abc").unwrap();
         let program = identify(&path).unwrap();
         assert_eq!(program.bytes, 3);
-        // FIPS 180-4, the example of one block.
+        // The one-block example of FIPS 180-4.
         assert_eq!(
             program.sha256,
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"

@@ -1,4 +1,4 @@
-//! What is written down of a run before it begins.
+//! Builds the metadata that is stored before a run starts.
 
 use super::prepare::Prepared;
 use super::program::{self, Binary};
@@ -14,7 +14,7 @@ use std::path::Path;
 use testbed::NodeId;
 
 impl Prepared {
-    /// What goes into `spec.yaml`.
+    /// Returns the contents of `spec.yaml`.
     pub fn stored(&self, folder: &Folder) -> Result<Stored> {
         let spec = Spec {
             seed: Some(self.seed),
@@ -40,10 +40,10 @@ impl Prepared {
             let sources = self.binary.path().and_then(program::sources);
             host.extend(sources.map(|sources| (SOURCES.to_owned(), sources)));
         }
-        let file = from_anywhere(&folder.spec());
+        let file = absolute_argument(&folder.spec());
         let mut repeat = format!("shakedown test {file} --seed {}", self.seed);
         if let Binary::Named(path) = &self.binary {
-            repeat += &format!(" --binary {}", from_anywhere(path));
+            repeat += &format!(" --binary {}", absolute_argument(path));
         }
         let run = Run {
             name: spec.name.clone(),
@@ -75,7 +75,7 @@ impl Prepared {
             unprobed: self.probes.is_none(),
             ..Run::default()
         };
-        // Each kind of connection has its own schedule over all nodes; a lane is one of them.
+        // Each kind of connection has its own probe schedule, which covers all nodes.
         let method = Method {
             probe_interval: spec.probe_every.nanos(),
             late: self.system.late_after().as_nanos() as u64,
@@ -100,7 +100,7 @@ impl Prepared {
     }
 }
 
-/// The kinds of fault that a plan does without, in a sentence, and why some of them can't be had.
+/// Returns sentences that list the kinds of fault missing from a plan, and why some are unavailable.
 pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
     let planned = plan.kinds();
     let kinds = Kind::ALL.iter().filter(|kind| !planned.contains(kind));
@@ -113,8 +113,8 @@ pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
     sentences
 }
 
-/// A path as a word of a command that works in any folder.
-fn from_anywhere(path: &Path) -> String {
+/// Returns a path as an absolute, shell-quoted argument.
+fn absolute_argument(path: &Path) -> String {
     let whole = std::path::absolute(path).ok();
     text::shell::quoted(&whole.as_deref().unwrap_or(path).display().to_string())
 }

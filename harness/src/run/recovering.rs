@@ -1,7 +1,7 @@
-//! Whether the servers are recovering, for the `load` rule of that name.
+//! Tracks whether the servers are recovering, for the `load` rule of that name.
 //!
-//! A server that comes back under full load is often so far behind that it gets a snapshot, which repairs whatever its crash
-//! has damaged before anybody has looked.
+//! A server that restarts under full load is often so far behind that it receives a snapshot, which repairs any damage
+//! from its crash before that can be detected.
 
 use super::recovery::Control;
 use checker::history::faults::{FaultRecord, Step};
@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Maximum length of a recovery, so that a server that is stuck does not keep the load away.
+/// Maximum length of a recovery, so that a stuck server does not suppress the load indefinitely.
 const MAX_DURATION: Duration = Duration::from_secs(10);
 
-/// Clones share their state.
+/// The recovery state of the cluster. Clones share it.
 #[derive(Clone, Default)]
 pub struct Recovering {
     control: Arc<Control>,
@@ -26,7 +26,7 @@ impl Recovering {
         Self { control, since }
     }
 
-    /// A recovery begins with the healing of a fault that has broken something.
+    /// Starts a recovery when a disruptive fault is healed.
     pub fn note(&self, record: &FaultRecord) {
         let is_harmless = [Kind::Transfer, Kind::Maintenance]
             .map(Kind::name)
@@ -36,8 +36,9 @@ impl Recovering {
         }
     }
 
-    /// It ends when the servers have caught up and their data have been checked.
-    pub fn is_now(&self) -> bool {
+    /// Returns whether a recovery is in progress. It ends when the servers have caught up and their data has been
+    /// checked.
+    pub fn is_active(&self) -> bool {
         let mut since = self.since.lock();
         since.take_if(|since| since.elapsed() >= MAX_DURATION || self.control.has_verified());
         since.is_some()

@@ -1,8 +1,7 @@
-//! What the servers themselves leave behind, for the judges that look at a run as a whole: their logs, the
-//! ends of their processes, and when the service served.
+//! Runs the checks of the servers themselves: their logs, unexpected exits, availability, recovery and replicas.
 //!
-//! [`last_look`] is taken while the servers still run; all else is read from the run folder, so that a run
-//! can be judged again later.
+//! [`record_late_exits`] is called while the servers are still running. Everything else is read from the run directory, so that
+//! a run can be checked again later.
 
 use super::disk_stops::{self, DiskStops};
 use super::prepare::Prepared;
@@ -29,19 +28,23 @@ use systems::described::description::Extensions;
 use systems::last_words;
 use testbed::ProcessState;
 
-/// The judges of runs that have servers, by their names under `checks` in `results.json`.
+/// The checks of every run that has servers, by their names under `checks` in `results.json`.
 pub const CHECKS: [&str; 3] = [AVAILABILITY, CRASHES, LOG_PATTERNS];
 const AVAILABILITY: &str = "availability";
 pub(super) const CRASHES: &str = "crashes";
 pub(super) const LOG_PATTERNS: &str = "log-patterns";
-/// Whether clients understood what they were told; only there where they did not.
+/// The check that is reported only if clients could not parse some responses.
 const CLIENTS: &str = "clients";
-/// Whether the programs beside the servers ran; only there where they did not.
+/// The check that is reported only if a helper process failed to run.
 const HELPERS: &str = "helpers";
 
-/// Writes down servers that ended after the nemesis had stopped watching them, so that they are judged like
-/// those that it saw end. Returns a remark on each that could not be looked at.
-pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Result<Vec<String>> {
+/// Records the servers that exited after the nemesis stopped supervising them, so that they are checked like other
+/// exits. Returns a remark for each server that could not be inspected.
+pub async fn record_late_exits(
+    prepared: &Prepared,
+    folder: &Folder,
+    time: u64,
+) -> Result<Vec<String>> {
     let mut remarks = Vec::new();
     let Some(environment) = &prepared.environment else {
         return Ok(remarks);
@@ -57,14 +60,14 @@ pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Resul
             Ok(_) => continue,
             Err(error) => {
                 remarks.push(format!(
-                    "at the end it is not known whether its server runs: {error}"
+                    "cannot determine whether a server was still running at the end: {error}"
                 ));
                 continue;
             }
         }
         fault += 1;
         let mut error = format!(
-            "{}: process {} had ended when the run did",
+            "{}: process {} had exited by the end of the run",
             node.id(),
             process.pid
         );
@@ -81,8 +84,8 @@ pub async fn last_look(prepared: &Prepared, folder: &Folder, time: u64) -> Resul
     Ok(remarks)
 }
 
-/// The verdicts on a recorded run, for those of [`CHECKS`] that it was to have. A server that ended by itself
-/// is judged in any run. The `verdicts` of the history are passed through, so that the first wrong node is found among all.
+/// Adds the verdicts of the server checks that the run expects. An unexpected exit is checked in every run. The
+/// history's `verdicts` are passed in so that the first faulty node can be determined across all checks.
 pub fn judge(
     mut verdicts: BTreeMap<String, Verdict>,
     folder: &Folder,
@@ -192,7 +195,7 @@ fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) 
     };
     let verdict = judge.judge(attempts, windows);
     match run.failed_helpers.values().next() {
-        // A store of which a part never ran can't be blamed for not serving.
+        // The store is not to blame for an outage if one of its helper processes never ran.
         Some(helper) if verdict.valid == Validity::Invalid => {
             Verdict::unknown(format!("{}; but {helper}", verdict.reason))
         }
@@ -244,13 +247,13 @@ fn exits(faults: &[FaultRecord]) -> Vec<Exit> {
         .collect()
 }
 
-/// Everything that was asked of the service: by probes and by the clients of the history.
+/// Returns all requests to the service, from probes and from the clients of the history.
 fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
     let probes = probes.iter().map(|probe| Attempt {
         begun: probe.sent,
         served: probe.ok.then_some(probe.done),
     });
-    // What is no history is said by the checkers of the history.
+    // The history's checkers report a malformed history.
     let operations = history.operations().unwrap_or_default();
     let operations = operations.iter().map(|operation| Attempt {
         begun: operation.invocation.time,
@@ -286,8 +289,8 @@ fn search_logs(
     logs: &ServerLogs,
     stops: &BTreeMap<&str, DiskStops>,
 ) -> Verdict {
-    // How a helper fails to start is told by its own check, and is no crash of the store.
-    let is_judged = |log: &&PathBuf| {
+    // A helper that fails to start is reported by its own check, and is not a crash of the store.
+    let is_checked = |log: &&PathBuf| {
         !run.failed_helpers
             .contains_key(&*log.file_stem().unwrap_or_default().to_string_lossy())
     };
@@ -298,7 +301,7 @@ fn search_logs(
     let mut search = patterns.search();
     for node in &run.nodes {
         let read = logs.files(node).and_then(|files| {
-            files.iter().filter(is_judged).try_for_each(|path| {
+            files.iter().filter(is_checked).try_for_each(|path| {
                 let stopping = stops[node.as_str()].lines(node, path, logs);
                 let is_excused = |number: u64, category: &str, line: &str| {
                     stopping.iter().any(|lines| lines.contains(&number))
@@ -315,7 +318,7 @@ fn search_logs(
     let verdict = search.verdict();
     if verdict.valid == Validity::Valid && !run.missing_logs.is_empty() {
         let missing = run.missing_logs.join("; ");
-        return Verdict::unknown(format!("not brought from their machines: {missing}"));
+        return Verdict::unknown(format!("some logs could not be downloaded: {missing}"));
     }
     verdict
 }
@@ -352,7 +355,7 @@ mod tests {
         }
     }
 
-    fn judged(
+    fn run_checks(
         folder: &Folder,
         faults: &[FaultRecord],
         probes: &[Probe],
@@ -368,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_in_one_log_of_many_is_found_and_data_is_no_log() {
+    fn a_panic_is_found_in_any_log_but_not_in_data_files() {
         let root = tempfile::tempdir().unwrap();
         let folder = folder(root.path());
         fs::write(folder.node("n1").unwrap().join("strata.log"), "started\n").unwrap();
@@ -378,7 +381,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(
-            judged(&folder, &[], &[])[LOG_PATTERNS].valid,
+            run_checks(&folder, &[], &[])[LOG_PATTERNS].valid,
             Validity::Valid
         );
         fs::write(
@@ -387,7 +390,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(
-            judged(&folder, &[], &[])[LOG_PATTERNS].reason,
+            run_checks(&folder, &[], &[])[LOG_PATTERNS].reason,
             "n2 logged a panic (nodes/n2/strata.log:2): thread 'raft' panicked at term.rs:3:1:"
         );
     }
@@ -434,7 +437,7 @@ mod tests {
                 false,
                 line.into(),
             );
-            let verdicts = judged(
+            let verdicts = run_checks(
                 &folder,
                 &[
                     step("intend", 10),
@@ -463,13 +466,13 @@ mod tests {
         let log = "panic: recovered in a handler\ndatabase disk image is malformed\n";
         fs::write(folder.node("n1").unwrap().join("a.log"), log).unwrap();
         assert_eq!(
-            judged(&folder, &[], &[])[LOG_PATTERNS].reason,
+            run_checks(&folder, &[], &[])[LOG_PATTERNS].reason,
             "n1 logged a forbidden message (nodes/n1/a.log:2): database disk image is malformed"
         );
     }
 
     #[test]
-    fn a_server_that_ended_by_itself_is_a_violation_in_any_run() {
+    fn an_unexpected_exit_is_a_violation_in_any_run() {
         let root = tempfile::tempdir().unwrap();
         let folder = folder(root.path());
         let exit = FaultRecord {
@@ -512,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_nobody_understood_leave_the_run_unknown() {
+    fn unparsable_responses_make_the_run_unknown() {
         let root = tempfile::tempdir().unwrap();
         let run = Run {
             misunderstood: vec!["3 lines of the client program".into()],
@@ -531,11 +534,11 @@ mod tests {
     }
 
     #[test]
-    fn probes_that_nobody_served_are_an_outage() {
+    fn failed_probes_are_an_outage() {
         let root = tempfile::tempdir().unwrap();
         let folder = folder(root.path());
         let probes: Vec<Probe> = (0..100).map(|n| probe(n * 200, n < 10)).collect();
-        let verdict = &judged(&folder, &[], &probes)[AVAILABILITY];
+        let verdict = &run_checks(&folder, &[], &probes)[AVAILABILITY];
         assert_eq!(verdict.valid, Validity::Invalid);
         assert!(
             verdict
@@ -547,7 +550,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_takes_its_time_to_return_is_given_that_time() {
+    fn a_slow_restart_within_the_declared_time_is_not_an_outage() {
         let root = tempfile::tempdir().unwrap();
         let folder = folder(root.path());
         let step = |step: &str, ms: u64| {
@@ -562,7 +565,7 @@ mod tests {
         ];
         let is_up = |ms: u64| !(500..30_000).contains(&ms);
         let probes: Vec<Probe> = (0..175).map(|n| probe(n * 200, is_up(n * 200))).collect();
-        let judged = |answers_within_s: f64| {
+        let run_checks = |answers_within_s: f64| {
             let run = Run {
                 answers_within_s,
                 ..run(&CHECKS)
@@ -577,7 +580,7 @@ mod tests {
             )[AVAILABILITY]
                 .valid
         };
-        assert_eq!(judged(0.0), Validity::Invalid);
-        assert_eq!(judged(40.0), Validity::Valid);
+        assert_eq!(run_checks(0.0), Validity::Invalid);
+        assert_eq!(run_checks(40.0), Validity::Valid);
     }
 }

@@ -1,7 +1,8 @@
-//! Follows the `load` rules of a spec.
+//! Applies the `load` rules of a spec.
 //!
-//! A server's rate is kept by hiding its clients from the workload. For a share of reads, operations are drawn until one is of
-//! the wanted kind; the workload is told that the others failed, and they are neither sent nor recorded.
+//! A server's rate is limited by hiding its clients from the workload. To reach a percentage of reads, operations are
+//! generated until one is of the required kind. The others are reported to the workload as failed, and are neither sent
+//! nor recorded.
 
 use super::faults::ActiveFaults;
 use super::prepare::Prepared;
@@ -15,30 +16,31 @@ use workloads::generator::Boxed;
 use workloads::{Context, Generator, Next};
 
 const SECOND: u64 = 1_000_000_000;
-/// Roles and faults change without an event of the clients: so often is looked again, in nanoseconds.
-const LOOK_AGAIN: u64 = 2_000_000;
-/// If so many operations in a row are of the other kind, the client rests: some only read, or only write.
-const DRAWS: usize = 64;
-const REST: u64 = 100_000_000;
+/// Polling interval in nanoseconds, since roles and faults change without any client event.
+const POLL_INTERVAL: u64 = 2_000_000;
+/// After this many consecutive operations of the wrong kind, the client backs off. Some clients only read or only
+/// write.
+const MAX_DRAWS: usize = 64;
+const BACKOFF: u64 = 100_000_000;
 
 pub struct ServerLoad {
     workload: Boxed,
     rules: Vec<LoadRule>,
     nodes: Vec<NodeId>,
-    /// By server: when it was last asked.
-    asked: Vec<Option<u64>>,
-    /// By client: until when it rests.
-    rests: Vec<u64>,
+    /// For each server, when it was last sent a request.
+    last_request: Vec<Option<u64>>,
+    /// For each client, when its backoff ends.
+    backoff_until: Vec<u64>,
     active: ActiveFaults,
     recent: Recent,
     recovering: Recovering,
-    /// Whether to read, given the percentage.
+    /// Randomly decides whether the next operation is a read, given the percentage of reads.
     reads: Box<dyn FnMut(u32) -> bool + Send>,
 }
 
 impl ServerLoad {
-    /// The workload of a run, under its rules.
-    pub fn of(
+    /// Returns the run's workload generator, wrapped to follow the spec's rules if there are any.
+    pub fn wrap(
         prepared: &Prepared,
         active: &ActiveFaults,
         recent: &Recent,
@@ -53,8 +55,8 @@ impl ServerLoad {
             workload,
             rules: spec.load.clone(),
             nodes: prepared.nodes(),
-            asked: vec![None; spec.nodes],
-            rests: vec![0; spec.clients],
+            last_request: vec![None; spec.nodes],
+            backoff_until: vec![0; spec.clients],
             active: active.clone(),
             recent: recent.clone(),
             recovering: recovering.clone(),
@@ -63,24 +65,25 @@ impl ServerLoad {
     }
 
     fn rule(&self, node: &str) -> Option<&LoadRule> {
-        let leads = || self.recent.leader().is_some_and(|leader| leader == node);
+        let is_leader = || self.recent.leader().is_some_and(|leader| leader == node);
         self.rules.iter().find(|rule| {
             let hit = self.active.targets(rule.during);
             (rule.during.is_none() || hit.is_some())
                 && match rule.servers.as_str() {
                     "all" => true,
-                    RECOVERING => self.recovering.is_now(),
-                    "leader" => leads(),
-                    "follower" => !leads(),
+                    RECOVERING => self.recovering.is_active(),
+                    "leader" => is_leader(),
+                    "follower" => !is_leader(),
                     "hit" => hit.iter().flatten().any(|target| target == node),
                     name => name == node,
                 }
         })
     }
 
-    /// The next operation of one process: a read or none, if that is said.
+    /// Generates the next operation of one process. If `read` is set, it specifies whether the operation must be a
+    /// read.
     fn draw(&mut self, ctx: &Context<'_>, process: ProcessId, read: Option<bool>) -> Next {
-        for _ in 0..DRAWS {
+        for _ in 0..MAX_DRAWS {
             match self.workload.next(&Context {
                 free: &[process],
                 ..*ctx
@@ -99,7 +102,7 @@ impl ServerLoad {
                 next => return next,
             }
         }
-        self.rests[ctx.thread(process) as usize] = ctx.time + REST;
+        self.backoff_until[ctx.thread(process) as usize] = ctx.time + BACKOFF;
         Next::Pending { until: None }
     }
 }
@@ -112,22 +115,23 @@ impl Generator for ServerLoad {
             let rule = self.rule(self.nodes[server].as_str());
             let (rate, percent) = rule.map_or((None, None), |rule| (rule.rate, rule.read_percent));
             let is_due = rate.is_none_or(|rate| {
-                rate > 0 && self.asked[server].is_none_or(|last| last + SECOND / rate <= ctx.time)
+                rate > 0
+                    && self.last_request[server].is_none_or(|last| last + SECOND / rate <= ctx.time)
             });
-            if !is_due || ctx.time < self.rests[client] {
+            if !is_due || ctx.time < self.backoff_until[client] {
                 continue;
             }
             let read = percent.map(&mut self.reads);
             match self.draw(ctx, process, read) {
                 Next::Pending { .. } => {}
                 next => {
-                    self.asked[server] = Some(ctx.time);
+                    self.last_request[server] = Some(ctx.time);
                     return next;
                 }
             }
         }
         Next::Pending {
-            until: Some(ctx.time + LOOK_AGAIN),
+            until: Some(ctx.time + POLL_INTERVAL),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The servers' logs on the timeline of a run.
+//! Places the lines of the servers' logs on the timeline of a run.
 //!
 //! Logs have no common timestamp format, and faults set the servers' clocks wrong. So the size of each log is recorded
 //! in `log-offsets.jsonl` whenever it has grown, and a line's time is that of the first record that includes it.
@@ -148,7 +148,7 @@ impl ServerLogs {
         let sizes = self.offsets.get(&(node.to_owned(), file_name(file)));
         let log = File::open(file)?;
         let length = log.metadata()?.len();
-        // Of a huge log on another machine, only the end was downloaded.
+        // Only the end of a huge remote log was downloaded.
         let recorded = sizes
             .and_then(|sizes| sizes.last())
             .map_or(0, |(_, bytes)| *bytes);

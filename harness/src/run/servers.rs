@@ -1,35 +1,36 @@
-//! What runs, tunings and `system try` do with the servers of a system, apart from faults.
+//! Server operations other than faults, shared by runs, tunings and `system try`.
 
 use crate::exit::{Failure, Result};
 use std::time::Duration;
 use systems::{Servers, System, USUALLY_ANSWERS};
 use testbed::{Node, NodeId, Process, ProcessState, Signal};
 
-/// Between two looks at what is missing.
-const LOOK: Duration = Duration::from_secs(5);
+/// Interval between checks of why the cluster is not ready.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Waits for the cluster: for `least`, or as long as its servers may take to answer. `tell` hears what is missing whenever that has changed.
+/// Waits until the cluster is ready, for `min_timeout` or the servers' startup time, whichever is longer. `report` is
+/// called whenever the reason for waiting changes.
 pub async fn wait_ready(
     system: &dyn System,
-    least: Duration,
-    tell: impl Fn(&str),
+    min_timeout: Duration,
+    report: impl Fn(&str),
 ) -> systems::Result<()> {
-    let limit = answer_within(system).max(least);
+    let limit = answer_within(system).max(min_timeout);
     let mut ready = system.ready(limit);
-    let mut told = None;
+    let mut reported = None;
     loop {
-        if let Ok(ended) = tokio::time::timeout(LOOK, &mut ready).await {
+        if let Ok(ended) = tokio::time::timeout(POLL_INTERVAL, &mut ready).await {
             return ended;
         }
         let why = system.awaited().unwrap_or_else(|| "it is not ready".into());
-        if told.as_ref() != Some(&why) {
+        if reported.as_ref() != Some(&why) {
             let why = text::shown::lines(&why);
-            tell(&format!(
+            report(&format!(
                 "waiting up to {limit:?} for {}: {why}",
                 system.name()
             ));
         }
-        told = Some(why);
+        reported = Some(why);
     }
 }
 
@@ -38,19 +39,19 @@ pub fn of(system: &dyn System) -> Result<&dyn Servers> {
     system.servers().ok_or_else(none)
 }
 
-/// From the start of a server to its first answer, at the most.
+/// Returns the maximum time from a server's start to its first response.
 pub fn answer_within(system: &dyn System) -> Duration {
     system
         .servers()
         .map_or(USUALLY_ANSWERS, Servers::answers_within)
 }
 
-/// The server that was started on a node, unless it has been ended since.
+/// Returns the server process that was started on a node, unless it has been stopped since.
 pub fn process(system: &dyn System, node: &NodeId) -> Option<Process> {
     system.servers()?.processes().get(node)
 }
 
-/// Kills the server of a node, if it has one, and sees that it is gone.
+/// Kills the server of a node, if it has one, and waits until it has exited.
 pub async fn kill(system: &dyn System, node: &dyn Node, limit: Duration) -> Result<()> {
     if let Some(process) = process(system, node.id()) {
         node.signal(&process, Signal::Kill).await?;

@@ -1,7 +1,7 @@
-//! Where runs are made, one after the other: what must be settled once, before the first of them.
+//! The setup that a sequence of runs shares: the choice of environment, progress display and signal handling.
 //!
-//! Everything that runs more than one test ([`test`](super::test()) itself, sweeps, suites, comparisons,
-//! shrinking) goes through a session, so that all of them run in the same place, and end alike.
+//! Every command that runs tests ([`test`](super::test()) itself, sweeps, suites, comparisons, shrinking) uses a
+//! session, so that they all choose the environment and handle interrupts in the same way.
 
 use super::judge::Judged;
 use super::prepare::{self, Checked};
@@ -18,28 +18,30 @@ use testbed::doctor::{self, Choice};
 use testbed::netns::{self, Entered};
 use tokio::runtime::Runtime;
 
-/// A place to run in, and what is told of it.
+/// The environment, progress display and interrupt handler for a sequence of runs.
 pub struct Session {
     choice: Choice,
     progress: Progress,
     interrupt: Interrupt,
 }
 
-/// The environment for the system of `checked`; one that this machine can't have is refused. For plans too: they are
-/// held to the same as runs.
+/// Chooses the environment for `checked`, and rejects one that is unavailable on this machine. `--plan` calls this too,
+/// so that it is validated like a run.
 pub fn choose(checked: &Checked) -> Result<Choice> {
-    match checked.system.servers().is_some() {
-        true => doctor::choose(prepare::wanted(&checked.spec)?).map_err(Failure::usage),
-        false => Ok(Choice {
+    if checked.system.servers().is_some() {
+        doctor::choose(prepare::wanted(&checked.spec)?).map_err(Failure::usage)
+    } else {
+        Ok(Choice {
             name: "none".into(),
             why: "the system has no servers".into(),
-        }),
+        })
     }
 }
 
-/// Does what makes runs, with a session in the environment that the system of `checked` wants. Must come before any thread is
-/// started: for network namespaces the program starts itself again inside of them, comes here once more, and the code
-/// with which that one ended is returned.
+/// Runs `work` with a session in the environment that `checked` requests.
+///
+/// This must be called before any thread is started. For network namespaces, the program re-executes itself inside them
+/// and reaches this call again; the outer call then returns the inner process's exit code.
 pub fn within(
     checked: &Checked,
     quiet: bool,
@@ -58,13 +60,13 @@ pub fn within(
 }
 
 pub enum Settled {
-    /// Go on with this choice.
+    /// Continue in this process with the chosen environment.
     Here(Choice),
-    /// The program has run to its end inside new namespaces, with this exit code.
+    /// The program has been re-executed inside new namespaces and has exited with this code.
     Done(u8),
 }
 
-/// The first step of [`within`].
+/// Chooses the environment and enters it. This is the first step of [`within`].
 pub fn settle(checked: &Checked) -> Result<Settled> {
     let choice = choose(checked)?;
     if choice.name == "netns"
@@ -75,7 +77,7 @@ pub fn settle(checked: &Checked) -> Result<Settled> {
     Ok(Settled::Here(choice))
 }
 
-/// For whoever talks to servers or clients.
+/// Builds the async runtime for commands that communicate with servers.
 pub fn runtime() -> Result<Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -84,7 +86,7 @@ pub fn runtime() -> Result<Runtime> {
 }
 
 impl Session {
-    /// Inside a runtime.
+    /// Starts a session. Must be called inside a runtime.
     pub fn begin(choice: Choice, quiet: bool) -> Result<Self> {
         let interrupt = Interrupt::listen()?;
         let progress = Progress::new(quiet);
@@ -98,7 +100,7 @@ impl Session {
         })
     }
 
-    /// The name of the environment.
+    /// Returns the name of the environment.
     pub fn environment(&self) -> &str {
         &self.choice.name
     }
@@ -111,8 +113,7 @@ impl Session {
         &self.interrupt
     }
 
-    /// Runs one test in a new folder below `runs`, and judges it. `binary`: the system's program, if not the
-    /// one that this program carries.
+    /// Runs and checks one test in a new directory under `runs`. `binary` overrides the server program.
     pub async fn run(
         &self,
         spec: Spec,
@@ -134,14 +135,14 @@ impl Session {
         progress: &Progress,
         explorer: Option<Arc<Explorer>>,
     ) -> Result<Judged> {
-        // Whatever can be refused is refused before there is a folder.
+        // Validate first, so that a rejected spec leaves no directory behind.
         let mut checked = match explorer {
             Some(_) => prepare::check_explorable(spec, binary)?,
             None => prepare::check(spec, binary)?,
         };
         checked.explorer = explorer;
         let folder = Folder::create(runs, &checked.spec.name, seed)?;
-        // Until it is judged, nobody may remove it.
+        // Keep `gc` from removing the directory until the run has been checked.
         let _hold = Hold::take(folder.path())?;
         let log = folder.log();
         crate::log::to(&log).harness_at(&log)?;

@@ -1,4 +1,4 @@
-//! Finds the first node that was seen to be wrong, and puts its log on one timeline with the faults.
+//! Finds the first node that was seen in a bad state, and puts its log on one timeline with the faults.
 //!
 //! A violation often shows long after its cause. The faults that can have caused it are those between the node's last good
 //! and its first bad state, so each check contributes these two times, and the earliest bad state wins.
@@ -106,7 +106,7 @@ pub fn fault_before<'a>(faults: &'a [Fault], finding: &Finding) -> Option<&'a Fa
     })
 }
 
-/// What is known of a run whose checks have been evaluated.
+/// The records of a run whose checks have been evaluated.
 pub struct Evidence<'a> {
     pub folder: &'a Folder,
     pub run: &'a Run,
@@ -116,7 +116,7 @@ pub struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    /// Attaches the first wrong node to the verdict of the check that saw it.
+    /// Attaches the first faulty node to the verdict of the check that detected it.
     pub fn attach_suspect(&self, verdicts: &mut BTreeMap<String, Verdict>) {
         let invalid = verdicts
             .iter_mut()
@@ -139,7 +139,7 @@ impl Evidence<'_> {
         }
     }
 
-    /// Returns the node that an invalid verdict shows to be wrong, if it is about one.
+    /// Returns the node that an invalid verdict implicates, if any.
     fn finding(&self, check: &str, verdict: &Verdict) -> Option<Finding> {
         let recorded = self
             .events
@@ -255,14 +255,14 @@ impl Evidence<'_> {
                 finding.last_good,
                 EntryKind::State,
                 node,
-                "last seen to be right",
+                "last known good state",
             ));
         }
         timeline.push(TimelineEntry::new(
             finding.first_bad,
             EntryKind::State,
             node,
-            "first seen to be wrong",
+            "first known bad state",
         ));
         timeline.sort_by_key(TimelineEntry::time);
         let mut suspect = Suspect::new(
@@ -311,8 +311,8 @@ impl Evidence<'_> {
         entries
     }
 
-    /// Returns the node's log from `start` on. Of a long one, the first occurrence of each error is kept, and the lines around
-    /// the `anchors` in their order.
+    /// Returns the node's log from `start` on. A long log is reduced to the first occurrence of each error and the
+    /// lines around the `anchors`, in their order.
     fn log_entries(&self, finding: &Finding, start: u64, anchors: &[u64]) -> Vec<TimelineEntry> {
         let period = start.saturating_sub(SECOND / 2)..=finding.first_bad + AFTERMATH;
         let mut lines = Vec::new();

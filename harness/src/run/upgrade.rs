@@ -1,7 +1,7 @@
-//! What comes before a run with upgrades: the new release is found, and a cluster that is thrown away tries the changes.
+//! Prepares a run with upgrades: locates the new release and rehearses the upgrade on a disposable, idle cluster.
 //!
-//! Releases that can't work together, or can't read each other's files, are refused: no store promises that of all its releases,
-//! so it must not pass for a violation.
+//! Releases that cannot interoperate or read each other's files are rejected as a usage error. No store promises that
+//! for every pair of releases, so it must not be reported as a violation.
 
 use super::prefill::{self, Writes};
 use super::prepare::Prepared;
@@ -18,12 +18,13 @@ use systems::System;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 
-/// Written under each release at the most, so that there are files of it, and the time for that.
-const WRITTEN: (u64, Duration) = (1 << 20, Duration::from_secs(30));
-/// Stores switch to a new format a few seconds after their last server has.
+/// Maximum number of bytes to write under each release so that it creates data files, and the timeout for those writes.
+const REHEARSAL_WRITES: (u64, Duration) = (1 << 20, Duration::from_secs(30));
+/// Time to wait before a rollback. Stores switch to a new format a few seconds after their last server is upgraded.
 const SETTLE: Duration = Duration::from_secs(6);
 
-/// `upgrade_to` adds its fault to those that were named, and takes the place of the usual ones.
+/// Adds the fault `upgrade` if the spec has `upgrade_to`. It replaces the default faults, and joins explicitly chosen
+/// ones.
 pub fn add_fault(spec: &mut Spec) {
     let name = Kind::Upgrade.to_string();
     if spec.upgrade_to.is_some() && !spec.nemesis.contains(&name) {
@@ -34,9 +35,9 @@ pub fn add_fault(spec: &mut Spec) {
     }
 }
 
-/// Tells the system of the new release, if the spec has one.
+/// Registers the new release with the system, if the spec has one.
 pub fn offer(spec: &Spec, system: &dyn System) -> Result<()> {
-    let Some(place) = &spec.upgrade_to else {
+    let Some(directory) = &spec.upgrade_to else {
         return Ok(());
     };
     let offered = match system.servers().and_then(|servers| servers.releases()) {
@@ -48,7 +49,7 @@ pub fn offer(spec: &Spec, system: &dyn System) -> Result<()> {
         {
             Err("the schedule has no fault `upgrade`".to_owned())
         }
-        Some(releases) => releases.offer(place).map_err(|error| error.to_string()),
+        Some(releases) => releases.offer(directory).map_err(|error| error.to_string()),
         None => Err(format!(
             "system {} has no server program that could be replaced",
             system.name()
@@ -57,7 +58,7 @@ pub fn offer(spec: &Spec, system: &dyn System) -> Result<()> {
     offered.map_err(|why| Failure::usage(format!("upgrade_to: {why}")))
 }
 
-/// For the results: the new program and its hash.
+/// Returns the new program's path and hash, as a name and value for the results.
 pub fn described(system: &dyn System) -> Option<(String, String)> {
     let path = system.servers()?.releases()?.new_program()?;
     let program = super::program::identify(&path).ok()?;
@@ -67,7 +68,7 @@ pub fn described(system: &dyn System) -> Option<(String, String)> {
     ))
 }
 
-/// Takes the deployed cluster through the planned changes of release without load, and removes it.
+/// Performs the planned upgrade and rollback on the deployed cluster without load, and then wipes the cluster.
 pub async fn rehearse(
     prepared: &Prepared,
     processes: &Arc<ProcessJournal>,
@@ -83,26 +84,26 @@ pub async fn rehearse(
         .faults
         .iter()
         .all(|fault| fault.kind != Kind::Upgrade || fault.target == Target::All);
-    let ways = [
-        (Direction::ToNew, "change to the new release", ""),
+    let directions = [
+        (Direction::ToNew, "upgrade to the new release", ""),
         (
             Direction::ToOld,
-            "go back to the old release",
-            "; --upgrade-once tests the way there alone",
+            "roll back to the old release",
+            "; --upgrade-once skips the rollback",
         ),
     ];
-    for (direction, what, remedy) in ways
+    for (direction, what, remedy) in directions
         .into_iter()
         .take(1 + usize::from(prepared.plan.downgrades()))
     {
         progress.phase("rehearse", &format!("whether idle servers can {what}"));
         if prefill::takes_texts(system) {
             let writes = Writes::filling(
-                prepared.spec.prefill.0.min(WRITTEN.0),
+                prepared.spec.prefill.0.min(REHEARSAL_WRITES.0),
                 prepared.spec.deadline.0,
             );
             if let Err(less) = writes
-                .make(system, &nodes, Instant::now() + WRITTEN.1)
+                .make(system, &nodes, Instant::now() + REHEARSAL_WRITES.1)
                 .await?
             {
                 progress.note(&less);
@@ -116,11 +117,11 @@ pub async fn rehearse(
             .take_while(|_| !interrupt.happened())
         {
             change(&ctx, group, direction).await.map_err(|why| {
-                Failure::usage(format!("upgrade_to: even without load the servers can't {what}, so no test was begun{remedy}.\n{why}"))
+                Failure::usage(format!("upgrade_to: even without load the servers can't {what}, so the test was not started{remedy}.\n{why}"))
             })?;
         }
     }
-    Kill::default().inject(&ctx, &aim(&nodes)).await?;
+    Kill::default().inject(&ctx, &targeting(&nodes)).await?;
     for node in &nodes {
         servers.wipe(node).await?;
         servers
@@ -133,7 +134,7 @@ pub async fn rehearse(
 
 async fn change(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesis::Result<()> {
     let mut upgrade = Upgrade::new(direction);
-    upgrade.inject(ctx, &aim(nodes)).await?;
+    upgrade.inject(ctx, &targeting(nodes)).await?;
     upgrade.heal(ctx).await?;
     Ok(ctx
         .system
@@ -141,7 +142,7 @@ async fn change(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesi
         .await?)
 }
 
-fn aim(nodes: &[NodeId]) -> Aim {
+fn targeting(nodes: &[NodeId]) -> Aim {
     Aim {
         nodes: nodes.to_vec(),
         ..Aim::default()

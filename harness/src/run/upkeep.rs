@@ -1,11 +1,11 @@
-//! The upkeep of a system, such as compaction: each task once before the load, and then at its interval.
+//! Runs a system's maintenance tasks, such as compaction: each once before the load, and then at its interval.
 
 use crate::progress::Progress;
 use crate::spec::Spec;
 use std::time::Duration;
 use systems::System;
 
-/// Between two looks at what is due.
+/// Interval between checks for tasks that are due.
 const TICK: Duration = Duration::from_millis(50);
 
 pub(crate) struct Upkeep<'a> {
@@ -15,8 +15,8 @@ pub(crate) struct Upkeep<'a> {
 }
 
 impl<'a> Upkeep<'a> {
-    /// It has no tasks unless the spec asks for them.
-    pub fn of(system: &'a dyn System, spec: &Spec, progress: &'a Progress) -> Self {
+    /// Collects the system's tasks if the spec enables `upkeep`, and none otherwise.
+    pub fn new(system: &'a dyn System, spec: &Spec, progress: &'a Progress) -> Self {
         let tasks = match spec.upkeep {
             Some(true) => system.upkeep(),
             _ => Vec::new(),
@@ -34,7 +34,7 @@ impl<'a> Upkeep<'a> {
         }
     }
 
-    /// Performs what is due for as long as `load` takes. `elapsed` tells how far that has come.
+    /// Runs the tasks as they become due, until `load` completes. `elapsed` returns the time since the load started.
     pub async fn beside<T>(
         &self,
         elapsed: impl Fn() -> Duration,
@@ -58,14 +58,14 @@ impl<'a> Upkeep<'a> {
         }
     }
 
-    /// A fault may well keep it from succeeding.
+    /// Runs one task. A failure is only reported, because a fault may have caused it.
     async fn perform(&self, task: &str) {
         match self.system.perform_upkeep(task).await {
-            Ok(()) => tracing::info!(task, "upkeep done"),
+            Ok(()) => tracing::info!(task, "maintenance task done"),
             Err(error) => {
-                tracing::warn!(task, %error, "upkeep failed");
+                tracing::warn!(task, %error, "maintenance task failed");
                 self.progress
-                    .note(&format!("upkeep {task} failed: {error}"));
+                    .note(&format!("maintenance task {task} failed: {error}"));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Vagrant's virtual machines: brought up where they are not, and left as they were found.
+//! Starts Vagrant's virtual machines if they are not running, and halts those again when the harness exits.
 
 use crate::exit::{Failure, Result};
 use parking_lot::Mutex;
@@ -10,64 +10,67 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use testbed::remote::inventory::{self, Home, Login};
 
-/// Where the Vagrantfile is, and the network that it makes, unless told otherwise.
-const FOLDER: &str = "vagrant";
-const NETWORK: &str = "192.168.61";
-/// For questions; vagrant itself takes seconds to start.
-const ASKED: Duration = Duration::from_secs(120);
-/// For machines that are made, with a box that is fetched.
-const UP: Duration = Duration::from_secs(3600);
+/// The default directory of the Vagrantfile, and the default prefix of its private network.
+const DEFAULT_DIRECTORY: &str = "vagrant";
+const DEFAULT_NETWORK: &str = "192.168.61";
+/// Timeout for queries. Vagrant itself takes seconds to start.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for `vagrant up`, which may have to download a box.
+const UP_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Waits for its standard input to end, which it does with the process that started it, and switches machines off. While
-/// vagrant still brings one up, it refuses that.
-const SWITCH_OFF: &str = "cat > /dev/null
+/// A script that halts the machines once its standard input closes, which happens when the harness exits. It retries,
+/// because vagrant refuses to halt a machine that is still starting.
+const HALT_SCRIPT: &str = "cat > /dev/null
 for try in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do
     vagrant halt \"$@\" > /dev/null 2>&1 && exit
     sleep 15
 done";
-/// The process that does so, if this one has brought machines up. They serve all runs of one command.
-static SWITCHES_OFF: Mutex<Option<Child>> = Mutex::new(None);
+/// The process that runs [`HALT_SCRIPT`], if this process has started machines. They are shared by all runs of one
+/// command.
+static HALT_PROCESS: Mutex<Option<Child>> = Mutex::new(None);
 
-/// The folder of a Vagrantfile.
+/// Returns the directory of the Vagrantfile, and checks that the file exists.
 pub fn folder(folder: Option<&Path>) -> Result<&Path> {
-    let folder = folder.unwrap_or(Path::new(FOLDER));
-    match folder.join("Vagrantfile").is_file() {
-        true => Ok(folder),
-        false => Err(Failure::usage(format!(
-            "--env vagrant: {} has no Vagrantfile; name its folder by --inventory",
+    let folder = folder.unwrap_or(Path::new(DEFAULT_DIRECTORY));
+    if folder.join("Vagrantfile").is_file() {
+        Ok(folder)
+    } else {
+        Err(Failure::usage(format!(
+            "--env vagrant: {} has no Vagrantfile; specify its directory with --inventory",
             folder.display()
-        ))),
+        )))
     }
 }
 
-/// The machines of a Vagrantfile, brought up if they are not: then they are switched off again when this process ends,
-/// whatever ends it.
+/// Returns the logins of a Vagrantfile's machines. Machines that are not running are started, and are halted again
+/// however this process exits.
 pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     let folder = folder(path)?;
-    let mut switches_off = SWITCHES_OFF.lock();
-    if switches_off.is_none() {
+    let mut halt_process = HALT_PROCESS.lock();
+    if halt_process.is_none() {
         let lock = lock(folder, note)?;
-        let status = told(folder, &["status", "--machine-readable"], ASKED)?;
+        let status = run_vagrant(folder, &["status", "--machine-readable"], QUERY_TIMEOUT)?;
         let stopped = stopped(&status);
         if let Some(first) = stopped.first() {
             note(&format!(
-                "vagrant up: {first} does not run yet; the first time this takes some minutes; it is switched off again afterwards"
+                "vagrant up: {first} is not running; the first start takes a few minutes, and it will be halted afterwards"
             ));
-            *switches_off = Some(switch_off_afterwards(folder, &stopped, lock)?);
-            told(folder, &["up"], UP)?;
+            *halt_process = Some(spawn_halt_process(folder, &stopped, lock)?);
+            run_vagrant(folder, &["up"], UP_TIMEOUT)?;
         }
     }
-    drop(switches_off);
-    let config = told(folder, &["ssh-config"], ASKED)?;
+    drop(halt_process);
+    let config = run_vagrant(folder, &["ssh-config"], QUERY_TIMEOUT)?;
     let mut logins = inventory::parse_ssh_config(&config, "vagrant ssh-config", &Home::here())
         .map_err(Failure::usage)?;
-    // Where ssh gets in may be a port of this machine. The others are reached by the addresses that the Vagrantfile gives.
-    let network = std::env::var("SHAKEDOWN_NETWORK").unwrap_or_else(|_| NETWORK.into());
+    // The ssh address may be a forwarded local port. Nodes reach each other at the addresses that the Vagrantfile
+    // assigns.
+    let network = std::env::var("SHAKEDOWN_NETWORK").unwrap_or_else(|_| DEFAULT_NETWORK.into());
     for (at, login) in logins.iter_mut().enumerate() {
         let address = format!("{network}.{}", 11 + at);
         let address = address.parse().map_err(|_| {
             Failure::usage(format!(
-                "SHAKEDOWN_NETWORK: {network} is no beginning of an address"
+                "SHAKEDOWN_NETWORK: {network} is not an address prefix such as 192.168.61"
             ))
         })?;
         login.address = Some(address);
@@ -75,24 +78,24 @@ pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     Ok(logins)
 }
 
-/// Switches off what this process has brought up, and waits for it.
+/// Halts the machines that this process has started, and waits for that to finish.
 pub fn leave_as_found() {
-    let mut switches_off = SWITCHES_OFF.lock();
-    if let Some(mut child) = switches_off.take() {
-        eprintln!("vagrant halt: the machines are switched off, as they were before");
-        // Closes its standard input, too.
+    let mut halt_process = HALT_PROCESS.lock();
+    if let Some(mut child) = halt_process.take() {
+        eprintln!("vagrant halt: stopping the machines that shakedown started");
+        // `wait` closes the script's standard input first.
         let _ = child.wait();
     }
 }
 
-/// The Vagrantfile, locked for as long as it is open: by whoever will switch its machines off.
+/// Locks the Vagrantfile. The process that will halt the machines holds the lock by keeping the file open.
 fn lock(folder: &Path, note: &dyn Fn(&str)) -> Result<File> {
     let file = File::open(folder.join("Vagrantfile"))?;
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
             note(
-                "vagrant: another shakedown has brought the machines up; waiting until it has switched them off",
+                "vagrant: another shakedown has started the machines; waiting until it has halted them",
             );
             file.lock()?;
         }
@@ -102,24 +105,24 @@ fn lock(folder: &Path, note: &dyn Fn(&str)) -> Result<File> {
     Ok(file)
 }
 
-/// Starts the process that switches machines off; it keeps the lock until then.
-fn switch_off_afterwards(folder: &Path, machines: &[&str], lock: File) -> Result<Child> {
+/// Starts the process that will halt the machines. It holds the lock until then.
+fn spawn_halt_process(folder: &Path, machines: &[&str], lock: File) -> Result<Child> {
     let child = Command::new("sh")
-        .args(["-c", SWITCH_OFF, "sh"])
+        .args(["-c", HALT_SCRIPT, "sh"])
         .args(machines)
         .current_dir(folder)
         .env("VAGRANT_CHECKPOINT_DISABLE", "1")
         .stdin(Stdio::piped())
         .stdout(lock)
         .stderr(Stdio::null())
-        // What is typed to interrupt this process is not meant for it.
+        // A separate process group keeps Ctrl-C from reaching the script.
         .process_group(0)
         .spawn();
     Ok(child?)
 }
 
-/// Runs vagrant in a folder and returns what it prints on standard output.
-fn told(folder: &Path, args: &[&str], limit: Duration) -> Result<String> {
+/// Runs vagrant in a directory and returns its standard output.
+fn run_vagrant(folder: &Path, args: &[&str], limit: Duration) -> Result<String> {
     let what = format!("vagrant {}", args.join(" "));
     let mut child = Command::new("vagrant")
         .args(args)
@@ -133,25 +136,27 @@ fn told(folder: &Path, args: &[&str], limit: Duration) -> Result<String> {
     let reading = std::thread::spawn(move || {
         let mut text = String::new();
         if let Some(mut stdout) = stdout {
-            // What it said until it ended.
+            // After a read error, the output so far is still returned.
             let _ = stdout.read_to_string(&mut text);
         }
         text
     });
     let status = super::program::wait(&mut child, limit)?;
     let status =
-        status.ok_or_else(|| Failure::harness(format!("{what}: no end after {limit:?}")))?;
+        status.ok_or_else(|| Failure::harness(format!("{what}: timed out after {limit:?}")))?;
     let text = reading.join().unwrap_or_default();
-    match status.success() {
-        true => Ok(text),
-        false => Err(Failure::harness(format!(
+    if status.success() {
+        Ok(text)
+    } else {
+        Err(Failure::harness(format!(
             "{what} in {}: {status}",
             folder.display()
-        ))),
+        )))
     }
 }
 
-/// The nodes that do not run, as `vagrant status --machine-readable` says: lines `time,machine,kind,value`.
+/// Returns the nodes that are not running, from the `time,machine,kind,value` lines of `vagrant status
+/// --machine-readable`.
 fn stopped(status: &str) -> Vec<&str> {
     let stopped = status.lines().filter_map(|line| {
         let mut fields = line.split(',').skip(1);
@@ -169,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_that_do_not_run_are_found_in_what_vagrant_says() {
+    fn stopped_nodes_are_parsed_from_vagrant_status() {
         let line = |machine: &str, state: &str| format!("1732,{machine},state,{state}\n");
         let up = line("n1", "running") + "1732,n2,provider-name,libvirt\n" + &line("n2", "running");
         let without_controller = up.clone() + &line("controller", "not_created");

@@ -1,26 +1,26 @@
-//! Judging that ends when its time or memory does, whatever it is doing.
+//! A watchdog that enforces time and memory limits on checking.
 //!
-//! Checkers keep to their budgets by themselves: they read the clock and count what they hold. What they can't
-//! see is watched from outside: a long step between two looks at the clock, copies while a table grows, what the
-//! allocator keeps. The work runs on a thread of its own and hands over what it has found out so far; when a
-//! limit is met nobody waits for it any longer, and the process is expected to end soon.
+//! Checkers observe their own budgets, but they cannot account for a long step between two clock reads, for copies
+//! while a table grows, or for memory that the allocator retains. The work therefore runs on a separate thread and
+//! sends its intermediate results. When a limit is reached, that thread is abandoned, and the process is expected to
+//! exit soon.
 
 use super::machine::bytes;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-/// How often memory is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Interval between checks of the time and memory limits.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What judging may take.
+/// The limits that the watchdog enforces.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
     pub time: Duration,
-    /// Of the whole process, in bytes.
+    /// Maximum resident memory of the whole process, in bytes.
     pub memory: u64,
 }
 
-/// How it ended.
+/// Why the watchdog stopped waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     ByItself,
@@ -28,7 +28,7 @@ pub enum End {
     OutOfMemory,
 }
 
-/// Runs `work` within bounds. The last result that it handed over, if there is one, and how it ended.
+/// Runs `work` within `bounds`. Returns the last result that it sent, if any, and how it ended.
 pub fn within<T: Send + 'static>(
     bounds: Bounds,
     work: impl FnOnce(&Sender<T>) + Send + 'static,
@@ -40,7 +40,7 @@ pub fn within<T: Send + 'static>(
         .spawn(move || work(&results))?;
     let mut last = None;
     loop {
-        match received.recv_timeout(LOOK_EVERY) {
+        match received.recv_timeout(POLL_INTERVAL) {
             Ok(result) => last = Some(result),
             Err(RecvTimeoutError::Disconnected) => return Ok((last, End::ByItself)),
             Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
@@ -55,12 +55,12 @@ pub fn within<T: Send + 'static>(
     }
 }
 
-/// Bytes of memory that the process holds now, where the system tells.
+/// Returns the resident memory of this process in bytes, if the kernel reports it.
 pub fn held() -> Option<u64> {
     bytes("/proc/self/status", "VmRSS")
 }
 
-/// The most that it ever held.
+/// Returns the peak resident memory of this process in bytes.
 pub fn held_at_most() -> Option<u64> {
     bytes("/proc/self/status", "VmHWM")
 }
@@ -69,14 +69,14 @@ pub fn held_at_most() -> Option<u64> {
 mod tests {
     use super::*;
 
-    const ROOMY: Bounds = Bounds {
+    const UNLIMITED: Bounds = Bounds {
         time: Duration::from_secs(600),
         memory: u64::MAX,
     };
 
     #[test]
-    fn work_that_ends_gives_its_last_result() {
-        let ended = within(ROOMY, |results| {
+    fn finished_work_returns_its_last_result() {
+        let ended = within(UNLIMITED, |results| {
             for n in 0..3 {
                 results.send(n).unwrap();
             }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_work_that_is_late_or_too_large() {
+    fn work_that_exceeds_a_limit_is_abandoned() {
         let stuck = |_: &Sender<()>| {
             loop {
                 std::thread::park();
@@ -93,10 +93,13 @@ mod tests {
         };
         let late = Bounds {
             time: Duration::from_millis(20),
-            ..ROOMY
+            ..UNLIMITED
         };
         assert_eq!(within(late, stuck).unwrap(), (None, End::OutOfTime));
-        let small = Bounds { memory: 1, ..ROOMY };
+        let small = Bounds {
+            memory: 1,
+            ..UNLIMITED
+        };
         assert_eq!(within(small, stuck).unwrap(), (None, End::OutOfMemory));
         assert!(held() <= held_at_most() && held() > Some(1 << 20));
     }

@@ -1,4 +1,5 @@
-//! What watches a run beside its clients: probes, looks at the servers, and whoever writes down what they see.
+//! Starts the tasks that observe a run: probes, status polls and log offsets, and the task that writes their
+//! observations.
 
 use super::prepare::Prepared;
 use super::server_logs;
@@ -11,7 +12,7 @@ use results::observe::{Probe, Sample};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// Probes, status polls and whoever writes down what they see.
+/// Handles of the observer tasks.
 pub struct Watchers {
     stop: watch::Sender<bool>,
     tasks: tokio::task::JoinSet<()>,
@@ -69,7 +70,7 @@ impl Watchers {
         })
     }
 
-    /// Ends when the last probe has; each has its limit.
+    /// Stops the tasks and waits for the probes in flight, each of which has a timeout.
     pub async fn finish(mut self) -> Result<()> {
         self.stop.send_replace(true);
         while self.tasks.join_next().await.is_some() {}
@@ -79,7 +80,7 @@ impl Watchers {
     }
 }
 
-/// Writes down what is observed until every sender is gone, and shows it to `recent`.
+/// Writes observations to disk and passes them to `recent`, until all senders are dropped.
 async fn write(
     mut observations: mpsc::UnboundedReceiver<Observation>,
     recent: Recent,

@@ -1,24 +1,24 @@
-//! The workloads of a run, by the names in its spec.
+//! Resolves the workload names of a spec to generators and checkers.
 
 use crate::exit::{Failure, Result};
 use checker::{Checker, History, Key, store::BLOCK};
 use systems::System;
 use workloads::{Workload, keys::LEDGER};
 
-/// All named workloads as one.
+/// Combines the named workloads into one.
 pub fn by_names(names: &[String]) -> Result<Box<dyn Workload>> {
     workloads::by_name(&names.join("+"))
         .map_err(|error| Failure::usage(format!("workloads: {error}")))
 }
 
-/// A workload that the system can't serve is refused by name, with the operation that it lacks.
+/// Rejects a workload that needs an operation which the system does not support. The error names both.
 pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
     for name in names {
         let workload = by_names(std::slice::from_ref(name))?;
         let ops = workloads::simulate::operations(workload.as_ref());
         if let Some(op) = ops.iter().find(|op| !system.supports(op)) {
             return Err(Failure::usage(format!(
-                "workloads: {name}: system {} has no {} like this one's; leave it out, or choose another system",
+                "workloads: {name}: system {} does not support the `{}` operations of this workload; remove it, or choose another system",
                 system.name(),
                 op.name()
             )));
@@ -27,8 +27,8 @@ pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
     Ok(())
 }
 
-/// Of the usual workloads, those that a system can serve, without operations that it lacks. For one that can serve none of
-/// them, whatever else it can: each kind of operation by the workload that asks the least of its order.
+/// Returns the default workloads that a system supports, in a form without the operations that it lacks. If it supports
+/// none, returns for each supported data type the workload with the weakest ordering requirements.
 pub fn usual(system: &dyn System) -> Vec<String> {
     let usual = [&["register", "register:cas=0"][..], &["ledger"]];
     let others = [
@@ -46,28 +46,29 @@ pub fn usual(system: &dyn System) -> Vec<String> {
         served.collect()
     };
     let found = served(&usual);
-    match found.is_empty() {
-        true => served(&others),
-        false => found,
+    if found.is_empty() {
+        served(&others)
+    } else {
+        found
     }
 }
 
-/// What judges a history of these workloads.
+/// Returns the checkers for a history of these workloads.
 pub fn checkers(names: &[String]) -> Result<Vec<Box<dyn Checker>>> {
     let mut checkers = by_names(names)?.checkers();
     checkers.push(Box::new(checker::stats::Stats));
     Ok(checkers)
 }
 
-/// The figures behind the RPO; none for a run without a ledger.
+/// Returns the ledger metrics from which the RPO is computed. The result is empty for a run without a ledger.
 pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerFigures> {
-    // `--workload transfers+ledger` is one text.
+    // `--workload transfers+ledger` arrives as a single string.
     let mut names = names.iter().flat_map(|names| names.split('+'));
     if !names.any(|name| name.split(':').next() == Some("ledger")) {
         return Vec::new();
     }
     let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
-    // Other workloads append to lists too, and their own checks tell of those.
+    // Other workloads also append to lists, but their own checkers cover those.
     let own = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
     let figures = ledger.only(own).judge(history).figures;
     vec![results::LedgerFigures {
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_is_given_what_it_can_serve() {
+    fn the_default_workloads_are_those_that_the_system_supports() {
         let described = |operations: &str| {
             let folder = tempfile::tempdir().unwrap();
             let file = folder.path().join("a.yaml");

@@ -1,4 +1,4 @@
-//! Keeps `docs/spec.md` true: its table has every field, with the default and the bounds of the code.
+//! Tests that the table in `docs/spec.md` lists every field, with the default and the bounds that the code uses.
 
 use super::Spec;
 use serde_yaml::Value;
@@ -27,12 +27,12 @@ fn rows() -> Vec<Row> {
         .collect()
 }
 
-/// As the table writes it.
-fn in_words(value: &Value) -> String {
+/// Formats a value as the table does.
+fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Sequence(items) => {
-            let items: Vec<_> = items.iter().map(in_words).collect();
+            let items: Vec<_> = items.iter().map(format_value).collect();
             format!("[{}]", items.join(", "))
         }
         Value::Mapping(map) if map.is_empty() => "{}".into(),
@@ -42,12 +42,12 @@ fn in_words(value: &Value) -> String {
 
 #[test]
 fn the_document_has_every_field_of_a_spec_and_no_other() {
-    let refusal = Spec::parse("no_such_field: 1", "spec")
+    let rejection = Spec::parse("no_such_field: 1", "spec")
         .unwrap_err()
         .to_string();
-    let known: Vec<_> = refusal.split('`').skip(3).step_by(2).collect();
+    let known: Vec<_> = rejection.split('`').skip(3).step_by(2).collect();
     let documented: Vec<_> = rows().into_iter().map(|row| row.field).collect();
-    assert_eq!(documented, known, "{refusal}");
+    assert_eq!(documented, known, "{rejection}");
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn the_documented_defaults_are_those_of_the_code() {
     let defaults = serde_yaml::to_value(Spec::default()).unwrap();
     for Row { field, default, .. } in rows() {
         let expected = match (field.as_str(), defaults.get(&field)) {
-            (_, Some(value)) => in_words(value),
+            (_, Some(value)) => format_value(value),
             ("overlap", None) => "1".into(),
             ("schedule" | "load", None) => "[]".into(),
             ("compare_replicas", None) => "true".into(),
@@ -84,8 +84,8 @@ fn the_documented_bounds_are_those_that_are_enforced() {
     ];
     for (field, value) in beyond {
         let spec = Spec::parse(&format!("{field}: {value}"), "spec").unwrap();
-        let refusal = spec.validate().unwrap_err().to_string();
-        let (_, enforced) = refusal.split_once(" is outside ").unwrap();
+        let rejection = spec.validate().unwrap_err().to_string();
+        let (_, enforced) = rejection.split_once(" is outside ").unwrap();
         let row = rows().into_iter().find(|row| row.field == field).unwrap();
         assert!(
             row.bounds == enforced || row.bounds.starts_with(&format!("{enforced} ")),

@@ -1,4 +1,5 @@
-//! The files of a described system, kept in the run folder so that the run can be repeated without the originals.
+//! Copies the files of a described system into the run directory, so that the run can be repeated without the
+//! originals.
 
 use super::Spec;
 use crate::exit::{At as _, Result};
@@ -8,32 +9,33 @@ use std::path::{Path, PathBuf};
 use systems::described::{Description, add_imports, join, named_files};
 use testbed::content;
 
-/// A larger file is linked to, not copied: there may be thousands of runs.
-const COPIED_MOST: u64 = 32 << 20;
+/// Maximum size of a file that is copied. Larger files are linked, because there may be thousands of runs.
+const MAX_COPIED_BYTES: u64 = 32 << 20;
 
-/// A file as it was when a run began.
+/// The path and hash of a file at the start of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UsedFile {
     pub path: PathBuf,
     pub sha256: String,
-    /// Below the run folder. What is installed, or named by its whole path, has none.
+    /// Path of the copy, relative to the run directory. Installed files and files named by an absolute path are not
+    /// copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<PathBuf>,
 }
 
 impl UsedFile {
-    /// How the file at `path` differs from it, if it does.
+    /// Returns a message if the file at `path` is missing or differs from this one.
     pub fn difference(&self, path: &Path) -> Option<String> {
         let how = match content::of(path) {
             Ok(now) if now.sha256 == self.sha256 => return None,
             Ok(_) => "has changed since the run",
-            Err(_) => "is not there any more",
+            Err(_) => "no longer exists",
         };
         Some(format!("{} {how}", path.display()))
     }
 }
 
-/// Copies a description and what it names to `system/` in the folder of a run, as they lie to each other.
+/// Copies a description and the files that it names to `system/` in the run directory, preserving their relative paths.
 pub fn keep(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<UsedFile>> {
     let named = named_files(description, &description.settle(&spec.system_settings())?);
     let (installed, beside): (Vec<_>, Vec<_>) =
@@ -54,7 +56,7 @@ pub fn keep(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
     let mut used: Vec<UsedFile> = Vec::new();
     for path in own.iter().chain(&installed) {
         let is_new = path.to_str().is_some() && used.iter().all(|known| known.path != *path);
-        // What the kernel makes up has no length, and a program may be allowed to be run but not read.
+        // Skip kernel pseudo-files, which have length 0, and programs that are executable but not readable.
         let is_stored = own.contains(path) || path.metadata().is_ok_and(|file| file.len() > 0);
         let Some(Ok(content)) = (is_new && is_stored).then(|| content::of(path)) else {
             continue;
@@ -66,11 +68,12 @@ pub fn keep(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
         if let Some(copy) = &copy {
             let to = run.join(copy);
             fs::create_dir_all(to.parent().unwrap_or(run)).harness_at(&to)?;
-            match content.bytes <= COPIED_MOST {
-                true => fs::copy(path, &to).map(drop),
-                false => std::os::unix::fs::symlink(path, &to),
-            }
-            .harness_at(&to)?;
+            let copied = if content.bytes <= MAX_COPIED_BYTES {
+                fs::copy(path, &to).map(drop)
+            } else {
+                std::os::unix::fs::symlink(path, &to)
+            };
+            copied.harness_at(&to)?;
         }
         used.push(UsedFile {
             path: path.clone(),
@@ -78,7 +81,7 @@ pub fn keep(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
             copy,
         });
     }
-    // An image is told by its digest, and only linked to.
+    // A container image is identified by its digest, so a link is enough.
     if let (Some(image), Some(root)) = (&image, root) {
         let to = run
             .join("system")

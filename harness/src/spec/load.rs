@@ -1,11 +1,11 @@
-//! The field `load` of a spec: how much the clients of single servers ask, and how much of that reads.
+//! The `load` field of a spec: request rates and read percentages for individual servers.
 
 use super::{Spec, within};
 use crate::exit::{Failure, Result};
 use serde::{Deserialize, Serialize};
 use testbed::NodeId;
 
-/// What a rule can name besides a node.
+/// The roles that a rule can name instead of a node.
 const ROLES: [&str; 5] = ["all", "leader", "follower", "hit", RECOVERING];
 /// Stands for all servers from the healing of a fault until they have recovered.
 pub(crate) const RECOVERING: &str = "recovering";
@@ -16,10 +16,10 @@ pub struct LoadRule {
     /// A node, `all`, `leader`, `follower`, `hit` (the targets of faults that are in force) or `recovering` (all, from the
     /// healing of a fault until they have recovered and their data have been checked).
     pub servers: String,
-    /// Only while the fault of this number is in force.
+    /// Restricts the rule to the time when the fault with this number is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub during: Option<u32>,
-    /// Operations per second for each of these servers, at the most.
+    /// Maximum operations per second for each of these servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,5 @@
-//! A run once more, from its folder, wherever that is by now: with the same files and versions, or with a word on what differs.
+//! Repeats a stored run, even after its directory has been moved. It uses the same files and versions where possible,
+//! and reports any differences.
 
 use super::stored::Stored;
 use super::{Span, Spec};
@@ -8,25 +9,26 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::{System, registry};
 
-/// See the module.
+/// A stored run that has been loaded in order to repeat it.
 pub struct Repeat {
-    /// With paths that hold from here.
+    /// The run's spec, with paths that are valid from the current directory.
     pub spec: Spec,
     stored: Stored,
-    folder: PathBuf,
+    directory: PathBuf,
     notes: Vec<String>,
 }
 
 impl Repeat {
-    /// Nothing if the file at `path`, with this text, is not the `spec.yaml` of a run.
+    /// Loads the run whose `spec.yaml` is at `path` and contains `text`. Returns `None` if the file is not a stored
+    /// spec.
     pub fn of(text: &str, path: &Path) -> Option<Self> {
         let stored = Stored::parse(text, "spec.yaml").ok()?;
-        // `latest` is about to mean another run.
-        let folder = path.canonicalize().ok()?.parent()?.to_owned();
+        // Resolve `latest` now, because it is about to point to the new run.
+        let directory = path.canonicalize().ok()?.parent()?.to_owned();
         let mut repeat = Self {
             spec: stored.spec.clone(),
             stored,
-            folder,
+            directory,
             notes: Vec::new(),
         };
         repeat.schedule();
@@ -47,11 +49,12 @@ impl Repeat {
         Some(repeat)
     }
 
-    /// Earlier versions took schedules that they did not follow to the letter. What they did is what is repeated.
+    /// Adjusts the schedule to what actually happened. Earlier versions accepted schedules that they did not follow
+    /// exactly.
     fn schedule(&mut self) {
         let spec = &mut self.spec;
         let mut plan = Plan::of(0, spec.nodes, spec.time.0, &spec.schedule);
-        // Those that did not note where they began had one fault wait for the other.
+        // Versions that did not record `started_in` never overlapped faults.
         if self.stored.started_in.as_os_str().is_empty() {
             self.notes.extend(plan.one_by_one());
         }
@@ -63,20 +66,21 @@ impl Repeat {
         }
     }
 
-    /// What a path of the run means here. Where it is not known in which folder the run began, it is this one or one above the
-    /// run's own.
+    /// Resolves a path of the stored run. It tries the directory in which the run started, or the current one if that
+    /// is unknown, and then the ancestors of the run directory.
     fn find(&self, path: &Path) -> Option<PathBuf> {
-        let folders =
-            std::iter::once(&*self.stored.started_in).chain(self.folder.ancestors().skip(1));
-        let found = folders
-            .map(|folder| folder.join(path))
+        let directories =
+            std::iter::once(&*self.stored.started_in).chain(self.directory.ancestors().skip(1));
+        let found = directories
+            .map(|directory| directory.join(path))
             .find(|path| path.exists())?;
-        // Under the same name where that will do, so that comparisons take it for the same.
+        // Keep the original spelling if it works, so that comparisons recognize the same system.
         let is_here = path.canonicalize().ok() == found.canonicalize().ok();
         Some(if is_here { path.to_owned() } else { found })
     }
 
-    /// The originals while they are as they were, as they may need more than a description names; else the copies.
+    /// Chooses the description to use. Unchanged originals are preferred, because they may need files that the
+    /// description does not name; otherwise the run's copies are used.
     fn system(&mut self) {
         let files = &self.stored.files;
         let installed = files.iter().filter(|file| file.copy.is_none());
@@ -87,7 +91,7 @@ impl Repeat {
         };
         let copies = files
             .iter()
-            .filter_map(|file| Some((file, self.folder.join(file.copy.as_ref()?))));
+            .filter_map(|file| Some((file, self.directory.join(file.copy.as_ref()?))));
         let changed = copies
             .clone()
             .filter_map(|(file, _)| file.difference(&file.path));
@@ -96,7 +100,10 @@ impl Repeat {
         let description = match copies.clone().next().filter(|(_, copy)| copy.exists()) {
             Some((_, copy)) if !changed.is_empty() || original.is_none() => {
                 self.notes.extend(changed);
-                self.notes.push(format!("{} and the files beside it are used, as the run has kept them; --system names others", copy.display()));
+                self.notes.push(format!(
+                    "using the run's copy {} and the files next to it; use --system to override",
+                    copy.display()
+                ));
                 self.notes
                     .extend(copies.filter_map(|(file, copy)| file.difference(&copy)));
                 copy
@@ -104,17 +111,17 @@ impl Repeat {
             _ => {
                 self.notes.extend(changed);
                 if files.is_empty() {
-                    let unknown = "the run has not kept the files that its description names: they may have changed";
+                    let unknown = "the run has no copies of the files that its description names, and they may have changed";
                     self.notes.push(unknown.into());
                 }
-                let copy = Some(self.folder.join("system.yaml")).filter(|copy| copy.exists());
+                let copy = Some(self.directory.join("system.yaml")).filter(|copy| copy.exists());
                 original.or(copy).unwrap_or_else(|| named.to_owned())
             }
         };
         self.spec.system = description.display().to_string();
     }
 
-    /// What is not as it was in the run, one sentence each. Nothing if another system was asked for.
+    /// Returns one sentence for each difference from the stored run, or none if another system was requested.
     pub fn differences(
         self,
         spec: &Spec,
@@ -149,9 +156,9 @@ impl Repeat {
                 .iter()
                 .map(|(name, text)| (format!("nodes/{name}"), *text));
             for (name, is) in clients.chain([("system.yaml".to_owned(), &*description.text)]) {
-                let kept = self.folder.join(name);
+                let kept = self.directory.join(name);
                 if std::fs::read_to_string(&kept).is_ok_and(|was| was != is) {
-                    notes.push(format!("what is used now differs from {}", kept.display()));
+                    notes.push(format!("the current file differs from {}", kept.display()));
                 }
             }
         }

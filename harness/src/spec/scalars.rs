@@ -1,4 +1,5 @@
-//! Reads values of specs from YAML. The errors are raised where the parser knows the place, so that they name it.
+//! Deserializes the scalar values of a spec. Errors are raised inside the visitors, so that the parser adds their
+//! location.
 
 use super::{Setting, Size, Span};
 use serde::de::{Deserialize, Deserializer, Error, Visitor};
@@ -6,10 +7,10 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-/// A value that is written as a text with its unit.
+/// A visitor for a value that is written as a number with a unit.
 struct WithUnit<T> {
     what: &'static str,
-    /// Units to name where there is none.
+    /// Units to suggest if the value has none.
     units: [&'static str; 2],
     value: PhantomData<T>,
 }
@@ -43,7 +44,7 @@ impl<T: FromStr<Err = String>> Visitor<'_> for WithUnit<T> {
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<T, E> {
-        Err(E::custom(format!("`{number}` is less than nothing")))
+        Err(E::custom(format!("`{number}` must not be negative")))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<T, E> {
@@ -79,7 +80,7 @@ impl<'de> Deserialize<'de> for Setting {
             type Value = Setting;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text, a whole number or true or false")
+                f.write_str("a string, an integer or a boolean")
             }
 
             fn visit_bool<E: Error>(self, value: bool) -> Result<Setting, E> {

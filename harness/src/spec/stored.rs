@@ -1,4 +1,4 @@
-//! `spec.yaml` of a run folder: the settings as resolved, and what was known of the run besides.
+//! The `spec.yaml` of a run directory: the resolved settings and the metadata of the run.
 
 use crate::exit::{Failure, Result};
 use crate::spec::Spec;
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The boots of the machines that the nodes are on, each once, with blanks between them.
+/// Key in [`Stored::host`] for the distinct boot ids of the nodes' machines, separated by spaces.
 pub const BOOTS: &str = "boots";
-/// What the file of the store says of the sources that it was built of.
+/// Key in [`Stored::host`] for the source hash that the server program reports.
 pub const SOURCES: &str = "sources of the program";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -17,17 +17,18 @@ pub struct Stored {
     pub spec: Spec,
     /// The command line as it was given.
     pub argv: Vec<String>,
-    /// Where relative paths in `spec` begin; empty in runs of earlier versions.
+    /// The directory against which relative paths in `spec` are resolved. It is empty in runs of earlier versions.
     #[serde(default)]
     pub started_in: PathBuf,
-    /// What a described system consisted of; its description first, if that is a file.
+    /// The files of a described system, starting with the description if that is a file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<super::files::UsedFile>,
-    /// What was found of the place: the environment and why it was chosen, [`BOOTS`], [`SOURCES`].
+    /// Facts about the host: the environment and why it was chosen, [`BOOTS`] and [`SOURCES`].
     pub host: BTreeMap<String, String>,
     pub run: Run,
     pub method: Method,
-    /// Each is on disk as soon as it has come, so that a run that is killed can be measured up to there.
+    /// The start and end times of the phases. Each is saved at once, so that a killed run can be measured up to that
+    /// point.
     #[serde(default)]
     pub marks: Marks,
 }
@@ -45,7 +46,8 @@ impl Stored {
         Ok(serde_yaml::to_string(self)?)
     }
 
-    /// Puts it into the folder as it is now. The disk is waited for elsewhere: clients and probes go on meanwhile.
+    /// Writes the current state to the run directory. The write runs on a blocking thread, so clients and probes are
+    /// not delayed.
     pub async fn keep(&self, folder: &Folder) -> Result<()> {
         let (folder, text) = (folder.clone(), self.yaml()?);
         let written = tokio::task::spawn_blocking(move || folder.write_spec(&text)).await;

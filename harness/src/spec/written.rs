@@ -1,4 +1,4 @@
-//! The form in which files contain a [`Spec`].
+//! The serialized form of a [`Spec`].
 //!
 //! `Spec` cannot get new fields without breaking struct literals, so `filesystem` is kept in [`Spec::settings`], under a key
 //! that no system has. This type moves it there and back.
@@ -66,7 +66,7 @@ pub(super) struct WrittenSpec {
 }
 
 impl Spec {
-    /// Returns which name operations a power loss may undo, or `None` if names are durable at once.
+    /// Returns which directory operations a power loss may undo, or `None` if they are durable at once.
     pub fn filesystem(&self) -> Option<Filesystem> {
         let Setting(name) = self.settings.get(FILESYSTEM)?;
         Filesystem::ALL
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_filesystem_is_a_field_in_files_and_no_setting_of_the_system() {
+    fn the_filesystem_is_a_spec_field_and_not_a_system_setting() {
         let spec = Spec::parse("filesystem: posix", "my.yaml").unwrap();
         assert_eq!(spec.filesystem(), Some(Filesystem::Posix));
         assert!(spec.system_settings().is_empty());

@@ -1,6 +1,6 @@
-//! What is observed beside the history clients: availability by [`probes`], servers by [`status`].
+//! Observes the cluster alongside the workload: [`probes`] measure availability, and [`status`] polls the servers.
 //!
-//! Observations go through one channel to whoever writes them down.
+//! All observations go through one channel to the task that records them.
 
 pub mod probes;
 pub mod recent;

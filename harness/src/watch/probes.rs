@@ -1,14 +1,13 @@
 //! Probe clients: a small open-loop load that measures availability.
 //!
-//! A probe has the time at which the schedule *means* it to be sent, and its latency counts from there:
-//! a stall of the store is seen in every probe that it delays instead of being left out (coordinated
-//! omission). Two kinds run side by side: on a connection that is kept open, and on a new one each
-//! time, because after a cut TCP's retransmission back-off holds an old connection back for longer than
-//! the store was gone.
+//! A probe's latency is measured from the time at which it was *scheduled* to be sent. A stall of the store therefore
+//! shows in every probe that it delays, which avoids coordinated omission. Probes use both persistent and new
+//! connections, because after a partition TCP's retransmission backoff stalls an existing connection for longer than
+//! the store was unavailable.
 //!
-//! A probe on a new connection stands for itself and ends after [`PATIENCE`]. A kept connection carries one
-//! request at a time: probes that come due behind a stalled one wait for it and are sent when it ends,
-//! as a client library's queue would; after [`PATIENCE_KEPT`] the connection is given up.
+//! A probe on a new connection is independent of the others and times out after [`NEW_CONNECTION_TIMEOUT`]. A persistent connection
+//! carries one request at a time, so probes queue behind a stalled one, as they would in a client library. After
+//! [`PERSISTENT_TIMEOUT`] that connection is closed.
 
 use super::{Observation, requests::Requests};
 use crate::interpreter::Clock;
@@ -20,36 +19,36 @@ use systems::{Client, System};
 use testbed::NodeId;
 use tokio::sync::{mpsc, watch};
 
-/// Limit of a probe on a new connection.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Limit of a request on a kept connection: long enough to see TCP recover from a cut of a few seconds.
-const PATIENCE_KEPT: Duration = Duration::from_secs(8);
+/// Minimum timeout of a probe on a new connection.
+const NEW_CONNECTION_TIMEOUT: Duration = Duration::from_secs(1);
+/// Minimum timeout of a probe on a persistent connection. It lets TCP recover from a partition of a few seconds.
+const PERSISTENT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// What a prober needs; one per run.
+/// Sends the probes of one run.
 #[derive(Clone)]
 pub struct Prober {
     pub system: Arc<dyn System>,
     pub nodes: Vec<NodeId>,
     pub requests: Requests,
     pub clock: Clock,
-    /// Between two probes of the same kind of connection, over all nodes.
+    /// Interval between two probes on the same kind of connection, across all nodes.
     pub every: Duration,
     pub observations: mpsc::UnboundedSender<Observation>,
 }
 
 impl Prober {
-    /// Probes until `stop`; returns when every probe has ended.
+    /// Sends probes until `stop`, and then waits for those in flight.
     pub async fn run(self, stop: watch::Receiver<bool>) {
         let mut tasks = tokio::task::JoinSet::new();
         for position in 0..self.nodes.len() {
-            tasks.spawn(self.clone().probe_kept(position, stop.clone()));
+            tasks.spawn(self.clone().probe_persistent(position, stop.clone()));
         }
         tasks.spawn(self.clone().probe_new(stop));
         while tasks.join_next().await.is_some() {}
     }
 
-    /// One kept connection to one node. The nodes take turns, so each has its share of the schedule.
-    async fn probe_kept(self, position: usize, stop: watch::Receiver<bool>) {
+    /// Probes one node over a persistent connection. The nodes take turns in the schedule.
+    async fn probe_persistent(self, position: usize, stop: watch::Receiver<bool>) {
         let node = self.nodes[position].clone();
         let Ok(mut client) = self.system.connect(&node).await else {
             return;
@@ -67,10 +66,10 @@ impl Prober {
         }
     }
 
-    /// A new connection for each probe, to the nodes in turn.
+    /// Probes the nodes round-robin, with a new connection for each probe.
     async fn probe_new(self, stop: watch::Receiver<bool>) {
-        let mut flying = tokio::task::JoinSet::new();
-        // Half a step after the kept ones, so that the two kinds sample different moments.
+        let mut in_flight = tokio::task::JoinSet::new();
+        // Offset by half an interval from the persistent probes, so that the two kinds sample different moments.
         let mut intended = self.clock.now() + (self.every / 2).as_nanos() as u64;
         let mut count = 0;
         while !*stop.borrow() {
@@ -81,7 +80,7 @@ impl Prober {
                 .op(self.nodes.len() + position, count / self.nodes.len() as u64);
             let node = self.nodes[position].clone();
             let prober = self.clone();
-            flying.spawn(async move {
+            in_flight.spawn(async move {
                 let Ok(mut client) = prober.system.connect(&node).await else {
                     return;
                 };
@@ -89,11 +88,11 @@ impl Prober {
                     .probe(client.as_mut(), &node, &op, intended, Connection::New)
                     .await;
             });
-            while flying.try_join_next().is_some() {}
+            while in_flight.try_join_next().is_some() {}
             intended += self.every.as_nanos() as u64;
             count += 1;
         }
-        while flying.join_next().await.is_some() {}
+        while in_flight.join_next().await.is_some() {}
     }
 
     async fn probe(
@@ -104,13 +103,13 @@ impl Prober {
         intended: u64,
         connection: Connection,
     ) {
-        let least = match connection {
-            Connection::Kept => PATIENCE_KEPT,
-            Connection::New => PATIENCE,
+        let min_timeout = match connection {
+            Connection::Kept => PERSISTENT_TIMEOUT,
+            Connection::New => NEW_CONNECTION_TIMEOUT,
         };
-        let patience = least.max(2 * self.system.late_after());
+        let timeout = min_timeout.max(2 * self.system.late_after());
         let sent = self.clock.now();
-        let outcome = client.invoke(op, patience).await;
+        let outcome = client.invoke(op, timeout).await;
         let done = self.clock.now();
         let error = match outcome {
             Outcome::Ok(_) => None,
@@ -129,7 +128,7 @@ impl Prober {
             ok: error.is_none(),
             error,
         };
-        // Nobody listens any more only when the run is over.
+        // The receiver is dropped only when the run is over.
         let _ = self.observations.send(Observation::Probe(probe));
     }
 }

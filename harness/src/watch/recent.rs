@@ -1,5 +1,5 @@
-//! How the store serves right now, by what probes and looks at its servers saw within the last seconds: for whoever waits
-//! until it is as it was before a fault.
+//! Summarizes the probes and status samples of the last few seconds, so that callers can wait until service is back to
+//! its level before a fault.
 
 use super::Observation;
 use parking_lot::Mutex;
@@ -8,27 +8,28 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Nothing older is kept. Times are nanoseconds.
-const KEPT: u64 = 4_000_000_000;
-/// Followers hear of a commit with the next message of their leader, and are not looked at in the same moment.
-const BEHIND: u64 = 250_000_000;
-/// Steady: at least this share of the entries committed before...
-const LEAST_SHARE: f64 = 0.8;
-/// ...in answers that take no more than so many times as long, and this on top: less is noise.
-const MOST_GROWTH: f64 = 1.5;
+/// How long observations are retained. All times are in nanoseconds.
+const RETENTION: u64 = 4_000_000_000;
+/// Tolerated lag of a follower. It learns of a commit with the leader's next message, and is polled at a different
+/// time.
+const TOLERATED_LAG: u64 = 250_000_000;
+/// Minimum commit rate of a steady cluster, as a fraction of the baseline.
+const MIN_RATE_FRACTION: f64 = 0.8;
+/// Maximum median latency of a steady cluster, as a multiple of the baseline. `NOISE` is added to the result.
+const MAX_LATENCY_FACTOR: f64 = 1.5;
 const NOISE: u64 = 2_000_000;
 
-/// Cheap to clone; all clones see the same.
+/// The recent observations. Clones are cheap and share their state.
 #[derive(Clone, Default)]
 pub struct Recent(Arc<Mutex<Seen>>);
 
 #[derive(Default)]
 struct Seen {
-    /// A slower answer counts as none, as in the measures.
+    /// Latency above which a probe counts as failed, as in the run's metrics.
     late: Option<Duration>,
-    /// When each was answered, how long that took, and whether it was served.
+    /// For each probe: its completion time, its latency, and whether it succeeded in time.
     probes: VecDeque<(u64, u64, bool)>,
-    /// The most that any server had committed, by time.
+    /// Pairs of a time and the highest commit index of any server until then.
     commits: VecDeque<(u64, u64)>,
     newest: BTreeMap<String, Sample>,
     /// When the last successful probe of each node was sent, and the last successful write of any.
@@ -36,14 +37,14 @@ struct Seen {
     written_at: Option<u64>,
 }
 
-/// How clients were served for a while.
+/// The level of service during an interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Level {
-    /// All probes were served in time, and there were some.
+    /// Whether there were probes, and all of them succeeded in time.
     pub served: bool,
-    /// Half of the answers took no longer.
+    /// Median probe latency in nanoseconds.
     pub median: u64,
-    /// In a second; absent where servers don't tell.
+    /// Entries committed per second, or `None` if the servers report no commit index.
     pub entries: Option<f64>,
 }
 
@@ -81,7 +82,7 @@ impl Recent {
         self.0.lock().written_at
     }
 
-    /// The node that says it leads with the highest term.
+    /// Returns the node that reports being the leader in the highest term.
     pub fn leader(&self) -> Option<String> {
         let seen = self.0.lock();
         let samples = seen.newest.values();
@@ -90,7 +91,7 @@ impl Recent {
         newest.map(|sample| sample.node.clone())
     }
 
-    /// Between two times, of which the first is no longer ago than what is kept.
+    /// Returns the level of service between two times, which must be within the last four seconds.
     pub fn level(&self, from: u64, to: u64) -> Level {
         let seen = self.0.lock();
         let probes = seen.probes.iter();
@@ -111,10 +112,10 @@ impl Recent {
         }
     }
 
-    /// Whether every server answers and has applied what had been committed a moment ago.
+    /// Returns whether every server responds and has applied everything that was committed a moment ago.
     pub fn is_caught_up(&self, now: u64) -> bool {
         let seen = self.0.lock();
-        let before = |(time, _): &&(u64, u64)| *time + BEHIND <= now;
+        let before = |(time, _): &&(u64, u64)| *time + TOLERATED_LAG <= now;
         let goal = seen.commits.iter().rfind(before).map(|(_, commit)| *commit);
         let mut servers = seen.newest.values();
         servers.all(|one| one.up && (one.applied.is_none() || one.applied >= goal))
@@ -131,34 +132,36 @@ impl Seen {
         let served =
             probe.ok && Duration::from_nanos(took) <= self.late.unwrap_or(systems::USUALLY_LATE);
         self.probes.push_back((probe.done, took, served));
-        let is_old = |(done, ..): &mut (u64, u64, bool)| *done + KEPT < probe.done;
+        let is_old = |(done, ..): &mut (u64, u64, bool)| *done + RETENTION < probe.done;
         while self.probes.pop_front_if(is_old).is_some() {}
     }
 
     fn sample(&mut self, sample: &Sample) {
-        let most = self.commits.back().map_or(0, |(_, commit)| *commit);
+        let highest = self.commits.back().map_or(0, |(_, commit)| *commit);
         if let Some(commit) = sample.commit {
-            self.commits.push_back((sample.time, commit.max(most)));
+            self.commits.push_back((sample.time, commit.max(highest)));
         }
-        let is_old = |(time, _): &mut (u64, u64)| *time + KEPT < sample.time;
+        let is_old = |(time, _): &mut (u64, u64)| *time + RETENTION < sample.time;
         while self.commits.pop_front_if(is_old).is_some() {}
         self.newest.insert(sample.node.clone(), sample.clone());
     }
 }
 
 impl Level {
-    /// Whether it is as good as it was at these times, or nearly so. Their medians count: one that was measured when a
-    /// fault had just been recovered from must not lower what is asked for.
+    /// Returns whether this level is nearly as good as the baselines in `before`. Their median is used, so that one
+    /// baseline measured just after a recovery does not lower the requirement.
     pub fn is_as_good_as(&self, before: &[Level]) -> bool {
         let mut medians: Vec<u64> = before.iter().map(|level| level.median).collect();
         medians.sort_unstable();
         let mut rates: Vec<f64> = before.iter().filter_map(|level| level.entries).collect();
         rates.sort_by(f64::total_cmp);
         let median = medians.get(medians.len() / 2).copied();
-        let quick =
-            median.is_none_or(|median| self.median <= (median as f64 * MOST_GROWTH) as u64 + NOISE);
+        let quick = median.is_none_or(|median| {
+            self.median <= (median as f64 * MAX_LATENCY_FACTOR) as u64 + NOISE
+        });
         let rate = rates.get(rates.len() / 2).copied();
-        let busy = rate.is_none_or(|rate| self.entries.unwrap_or_default() >= LEAST_SHARE * rate);
+        let busy =
+            rate.is_none_or(|rate| self.entries.unwrap_or_default() >= MIN_RATE_FRACTION * rate);
         self.served && quick && busy
     }
 }
@@ -170,7 +173,7 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// A second: a probe each 20 ms, a look each 50 ms, 2 entries a millisecond.
+    /// Feeds one second of observations: a probe every 20 ms and a status sample every 10 ms.
     fn second(recent: &Recent, from_ms: u64, took_ms: u64, entries_per_ms: u64) {
         for at in (from_ms..from_ms + 1_000).step_by(10) {
             if at % 20 == 0 {
@@ -205,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_slower_or_does_less_is_not_as_good_as_before() {
+    fn higher_latency_or_lower_throughput_is_below_the_baseline() {
         let recent = Recent::default();
         second(&recent, 0, 3, 2);
         let before = level(&recent, 0);

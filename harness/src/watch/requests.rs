@@ -1,34 +1,34 @@
-//! What probes ask of a store: only operations that it declares, on keys of their own.
+//! Chooses the requests that probes send. They use only operations that the store declares, on dedicated keys.
 
 use checker::{Key, Mop, Op, store};
 use workloads::keys::{PROBED_COUNTERS, PROBED_LISTS, PROBED_SETS, PROBES};
 
-/// Every so many-th probe of a connection is a read; the others write.
+/// One in this many probes on a connection is a read. The others are writes.
 const READ_EVERY: u64 = 4;
-/// After so many probes a list or set is left for a new one, so that reads stay small.
+/// Number of probes after which a new list or set is started, so that reads stay small.
 const PER_COLLECTION: i64 = 256;
-/// More than there are connections.
+/// Number of keys reserved at a time, which exceeds the number of probe connections.
 const SLOTS: i64 = 64;
 
-/// Makes an operation of a key and a number.
-type Make = fn(Key, i64) -> Op;
+/// Builds an operation from a key and a number.
+type BuildOp = fn(Key, i64) -> Op;
 
-/// A way to write to an object and one to read it.
+/// The write and read operations that probes use.
 #[derive(Clone, Copy)]
 pub struct Requests {
     first_key: i64,
-    write: Make,
-    read: Make,
+    write: BuildOp,
+    read: BuildOp,
 }
 
-const READ: Make = |key, _| Op::Read { key };
-const LIST: Make = |key, _| Op::List { key };
-const ADD: Make = |key, value| Op::Add { key, value };
-const GENERATE: Make = |key, _| Op::Generate { key };
-const TXN_READ: Make = |key, _| txn(Mop::Read { key });
+const READ: BuildOp = |key, _| Op::Read { key };
+const LIST: BuildOp = |key, _| Op::List { key };
+const ADD: BuildOp = |key, value| Op::Add { key, value };
+const GENERATE: BuildOp = |key, _| Op::Generate { key };
+const TXN_READ: BuildOp = |key, _| txn(Mop::Read { key });
 
-/// The best first.
-const KNOWN: [(i64, Make, Make); 11] = [
+/// The candidates for first key, write and read, in order of preference.
+const CANDIDATES: [(i64, BuildOp, BuildOp); 11] = [
     (
         PROBES,
         |key, n| Op::Write {
@@ -86,8 +86,8 @@ fn shape(step: &Mop) -> store::Shape {
 }
 
 impl Requests {
-    /// The best that a system supports. `txn` and `add` mean several things, of which a client program may know one: they
-    /// are used only as the `load` uses them.
+    /// Chooses the preferred requests that a system supports. `txn` and `add` apply to several data types, of which a
+    /// client program may support only one, so they are used only as `load` uses them.
     pub fn choose(supports: impl Fn(&Op) -> bool, load: &[Op]) -> Option<Self> {
         let is_known = |op: &Op| {
             supports(op) && match op {
@@ -99,8 +99,8 @@ Op::Add { key: own, .. } => load.iter().any(|other| matches!(other, Op::Add { ke
 _ => true,
 }
         };
-        KNOWN.into_iter().find_map(|(first_key, write, read)| {
-            let can = |make: Make| is_known(&make(Key::Int(first_key), 0));
+        CANDIDATES.into_iter().find_map(|(first_key, write, read)| {
+            let can = |make: BuildOp| is_known(&make(Key::Int(first_key), 0));
             let read = if can(read) { read } else { write };
             can(write).then_some(Self {
                 first_key,
@@ -110,8 +110,8 @@ _ => true,
         })
     }
 
-    /// Returns the write and the read of a marker, a growing number on a key of its own that shows how far a replica has
-    /// come. Only registers and lists can hold one.
+    /// Returns the write and the read of a marker: an increasing number on a dedicated key that shows a replica's
+    /// progress. Only registers and lists can hold one.
     pub(crate) fn marker(&self, number: i64) -> Option<(Op, Op)> {
         let key = Key::Int(self.first_key + SLOTS - 1);
         match (self.write)(key.clone(), number) {
@@ -126,7 +126,7 @@ _ => true,
         self.op(SLOTS as usize - 2, 0)
     }
 
-    /// The probe of this count on one connection.
+    /// Returns the operation for probe number `count` on the connection `slot`.
     pub fn op(&self, slot: usize, count: u64) -> Op {
         let generation = match self.first_key {
             PROBED_LISTS | PROBED_SETS => count as i64 / PER_COLLECTION,
@@ -143,8 +143,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn probes_ask_only_for_what_is_declared_and_leave_the_keys_of_the_load_alone() {
-        for (declared, workload, asked) in [
+    fn probes_use_only_declared_operations_and_their_own_keys() {
+        for (declared, workload, expected) in [
             ("read write append list", "ledger", Some(["write", "read"])),
             ("append list", "ledger", Some(["append", "list"])),
             ("add list", "set-full", Some(["add", "list"])),
@@ -165,7 +165,11 @@ mod tests {
             );
             let ops = chosen.map(|chosen| [chosen.op(1, 0), chosen.op(1, 3)]);
             assert!(!ops.iter().flatten().any(|op| workload.owns(op)));
-            assert_eq!(ops.map(|ops| ops.map(|op| op.name())), asked, "{declared}");
+            assert_eq!(
+                ops.map(|ops| ops.map(|op| op.name())),
+                expected,
+                "{declared}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Asks every server for its status at a steady pace.
+//! Polls the status of every server at a fixed interval.
 
 use super::Observation;
 use crate::interpreter::Clock;
@@ -9,10 +9,10 @@ use systems::System;
 use testbed::Node;
 use tokio::sync::{mpsc, watch};
 
-/// A server that takes longer than this is recorded as not up.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// Timeout of a status request. A slower server is recorded as down.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Samples every node each `every` until `stop`.
+/// Samples every node at the interval `every` until `stop`.
 pub async fn run(
     system: Arc<dyn System>,
     nodes: Vec<Arc<dyn Node>>,
@@ -31,7 +31,7 @@ pub async fn run(
                 ticks.tick().await;
                 let time = clock.now();
                 let status = match system.monitor() {
-                    Some(monitor) => monitor.status(node.id(), PATIENCE).await.ok(),
+                    Some(monitor) => monitor.status(node.id(), STATUS_TIMEOUT).await.ok(),
                     None => None,
                 };
                 let servers = system.servers();
@@ -59,5 +59,5 @@ pub async fn run(
     while tasks.join_next().await.is_some() {}
 }
 
-#[deprecated(note = "it is called recent::Recent")]
+#[deprecated(note = "renamed to recent::Recent")]
 pub type Newest = super::recent::Recent;

@@ -1,6 +1,6 @@
 //! Backups of described stores: their restores, their verification, and sweeps over their interval.
 
-use crate::blame::said;
+use crate::blame::run_expecting;
 use crate::runs::turn;
 use crate::shipper::{run, workplace};
 use crate::tools::has;
@@ -47,7 +47,7 @@ fn a_restore_loses_what_came_after_the_backup_and_every_increment_restores() {
             .join("runs/latest/nodes/n1/backups")
             .exists()
     );
-    said(&place, "analyze -q", 0);
+    run_expecting(&place, "analyze -q", 0);
     assert_eq!(
         place.results()["checks"]["backups"],
         results["checks"]["backups"]
@@ -115,7 +115,7 @@ fn slow_etcd_loses_what_its_last_snapshot_lacks() {
         return;
     }
     let (_turn, place) = (turn(), Workplace::new());
-    said(
+    run_expecting(
         &place,
         "test --system etcd --nodes 3 --rate 100 --min-ops 20 --prefill 64KiB --nemesis lose-everything --time 12s -q",
         0,

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-/// Writes a program that is strata, after this line of a shell.
+/// Writes a wrapper script that runs the shell command `line` and then strata.
 fn program(place: &Workplace, name: &str, line: &str) {
     let strata = text::shell::quoted(env!("CARGO_BIN_EXE_shakedown"));
     let path = place.write(
@@ -47,7 +47,8 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
     let (code, stdout, stderr) = bisect("HEAD~4", "HEAD");
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
-        stdout.contains("change 4 (100.00 % sure)") && stdout.contains("skipped: the build failed"),
+        stdout.contains("change 4 (100.00 % confidence)")
+            && stdout.contains("skipped: the build failed"),
         "{stdout}"
     );
     assert!(stderr.contains("5 versions; "), "{stderr}");
@@ -68,10 +69,10 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
 }
 
 #[test]
-#[ignore = "some sixty runs"]
+#[ignore = "about sixty runs"]
 fn stale_reads_in_one_run_of_five_are_traced_to_the_first_of_eight_programs_that_has_them() {
     let place = Workplace::new();
-    // By the folder of the run, so that all its servers agree.
+    // The choice depends on the run directory, so all servers of a run make the same one.
     let bad = r#"(( $(cksum <<< "${5%/nodes/*}" | cut -d ' ' -f 1) % 5 )) || set -- "${@/#linearizable/local}""#;
     let names = ["0", "1", "2", "3", "4", "5", "6", "7"];
     for name in names {

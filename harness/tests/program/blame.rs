@@ -1,4 +1,5 @@
-//! What is said of a store is so: which faults it met, what it lost, what was run, and why it did not start.
+//! Tests that reports about a store are accurate: its faults, its lost writes, the files that were run, and why it did
+//! not start.
 
 use crate::runs::turn;
 use crate::systems::is_installed;
@@ -13,7 +14,7 @@ const SERVER: &str = "start: [python3, -m, http.server, '8080', --bind, '{addr}'
 const SHORT: &str =
     "test --system a.yaml --nemesis none --rate 50 --clients 2 --min-ops 1 --quiet-period 0s -q";
 
-/// With `a.yaml`, whose client loads a file that the description does not name.
+/// Returns a workplace with `a.yaml`, whose client imports a file that the description does not name.
 fn described(server: &str) -> Workplace {
     let place = Workplace::new();
     place.write("lists.py", include_str!("../stores/lists.py"));
@@ -26,8 +27,8 @@ fn described(server: &str) -> Workplace {
     place
 }
 
-/// All that a command says, which must end with this code.
-pub fn said(place: &Workplace, command: &str, expected: i32) -> String {
+/// Runs a command, asserts its exit code, and returns its standard output followed by its standard error.
+pub fn run_expecting(place: &Workplace, command: &str, expected: i32) -> String {
     let (code, stdout, stderr) = place.run(&Vec::from_iter(command.split(' ')));
     assert_eq!(code, expected, "{stdout}{stderr}");
     stdout + &stderr
@@ -51,36 +52,39 @@ fn settings_of_a_scheduled_fault_are_refused_before_the_run() {
             "s.yaml",
             &format!("schedule: [{{{fault}, settings: {{{settings}}}}}]"),
         );
-        let said = said(&place, "test s.yaml --plan", code);
-        assert!(said.contains(expected), "{said}");
+        let output = run_expecting(&place, "test s.yaml --plan", code);
+        assert!(output.contains(expected), "{output}");
     }
 }
 
 #[test]
-fn a_run_of_before_whose_faults_overlap_is_repeated_as_it_went() {
+fn an_old_run_with_overlapping_faults_is_repeated_as_it_was_executed() {
     let place = Workplace::new();
     let stored = include_str!("kept/second/run/20261222T121828Z-5/spec.yaml");
     let mut stored: serde_yaml::Value = serde_yaml::from_str(stored).unwrap();
     let fault = "{kind: kill, target: one, start_ms: 1000, duration_ms: 2000, pause_ms: 0}";
     stored["spec"]["schedule"] = serde_yaml::from_str(&format!("[{fault}, {fault}]")).unwrap();
     place.write("spec.yaml", &serde_yaml::to_string(&stored).unwrap());
-    let said = said(&place, "test spec.yaml --plan", 0);
+    let output = run_expecting(&place, "test spec.yaml --plan", 0);
     assert!(
-        said.contains("waits for the one before it, until 3 s"),
-        "{said}"
+        output.contains("waits for the one before it, until 3 s"),
+        "{output}"
     );
-    assert!(said.contains("the hash of shakedown strata was"), "{said}");
+    assert!(
+        output.contains("the hash of shakedown strata was"),
+        "{output}"
+    );
 }
 
 #[test]
-fn what_one_server_has_is_not_lost_and_the_run_is_repeated_anywhere() {
+fn data_on_one_server_is_not_lost_and_the_run_repeats_from_any_directory() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
     let _turn = turn();
     let place = described(SERVER);
-    // No client of the load asks n3.
-    said(
+    // With two clients, n3 receives none of the load.
+    run_expecting(
         &place,
         &format!("{SHORT} --nodes 3 --time 2s --workload ledger,log"),
         1,
@@ -102,16 +106,16 @@ fn what_one_server_has_is_not_lost_and_the_run_is_repeated_anywhere() {
     let elsewhere = Workplace::new();
     let repeat = results["run"]["repeat"].as_str().unwrap();
     let plan = format!("{} --plan", repeat.strip_prefix("shakedown ").unwrap());
-    assert!(!said(&elsewhere, &plan, 0).contains("repeat:"));
+    assert!(!run_expecting(&elsewhere, &plan, 0).contains("repeat:"));
     place.write("lists.py", "broken");
-    assert!(said(&elsewhere, &plan, 0).contains("lists.py has changed"));
+    assert!(run_expecting(&elsewhere, &plan, 0).contains("lists.py has changed"));
     fs::rename(run, elsewhere.dir.path().join("moved")).unwrap();
     drop(place);
-    assert!(said(&elsewhere, "test moved/spec.yaml -q", 1).contains("stale"));
+    assert!(run_expecting(&elsewhere, "test moved/spec.yaml -q", 1).contains("stale"));
 }
 
 #[test]
-fn a_helper_beside_the_description_that_can_t_run_makes_the_run_unknown() {
+fn a_helper_that_keeps_exiting_makes_the_run_unknown() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -125,7 +129,7 @@ fn a_helper_beside_the_description_that_can_t_run_makes_the_run_unknown() {
     );
     place.write("words", "no licence\n");
     place.write("agent.sh", "echo panic: $(cat words); exit 3");
-    said(&place, &format!("{SHORT} --nodes 1 --time 7s"), 2);
+    run_expecting(&place, &format!("{SHORT} --nodes 1 --time 7s"), 2);
     let reason = place.results()["reason"].to_string();
     assert!(
         reason.contains("`agent` keeps ending with code 3") && reason.contains("no licence"),
@@ -134,7 +138,7 @@ fn a_helper_beside_the_description_that_can_t_run_makes_the_run_unknown() {
 }
 
 #[test]
-fn a_try_keeps_its_logs_until_the_next_says_what_it_waits_for_and_leaves_nothing_when_ended() {
+fn system_try_keeps_failed_logs_reports_its_wait_and_cleans_up_on_sigterm() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -146,9 +150,9 @@ fn a_try_keeps_its_logs_until_the_next_says_what_it_waits_for_and_leaves_nothing
         command
     };
     let crashes = described("start: [sh, -c, 'sleep 1; echo panic: no port; seq 99; exit 2']");
-    let said = String::from_utf8(command(&crashes).output().unwrap().stderr).unwrap();
-    assert!(said.contains("panic: no port"), "{said}");
-    let log = said
+    let output = String::from_utf8(command(&crashes).output().unwrap().stderr).unwrap();
+    assert!(output.contains("panic: no port"), "{output}");
+    let log = output
         .split(' ')
         .find(|word| word.ends_with("a.log"))
         .unwrap();

@@ -1,4 +1,4 @@
-//! Known bugs: their board, their evidence, and subscriptions of real stores.
+//! Tests the table of known bugs (`suite --board`), their evidence archives, and watches on real stores.
 
 use crate::runs::turn;
 use crate::systems::is_installed;
@@ -40,7 +40,7 @@ tests:
 "
     );
     place.write("s.yaml", &suite);
-    let night = json(&place, "suite s.yaml --only stale");
+    let suite_run = json(&place, "suite s.yaml --only stale");
     let row = &json(&place, "suite s.yaml --board")["rows"][0];
     assert!(
         row["found"]["passed"] == 1 && row["control"]["passed"] == 1,
@@ -58,8 +58,8 @@ tests:
     let folder = |at: usize| {
         format!(
             "runs/suites/known/{}/{}",
-            night["night"].as_str().unwrap(),
-            night["runs"][at]["run"].as_str().unwrap()
+            suite_run["night"].as_str().unwrap(),
+            suite_run["runs"][at]["run"].as_str().unwrap()
         )
     };
     assert!(run(&place, &format!("evidence {}", folder(1)), 254).contains("nothing to report"));
@@ -75,14 +75,14 @@ tests:
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     };
     let readme = shell("rm -r runs && tar xzf e.tgz --strip-components 1 && cat README.md");
-    for said in [
+    for expected_text in [
         "curl -X GET http://n2:8080/kv/",
         "n2 answered",
         "panic: the cause",
         "1 of 1 runs",
         "sha256",
     ] {
-        assert!(readme.contains(said), "{said}: {readme}");
+        assert!(readme.contains(expected_text), "{expected_text}: {readme}");
     }
     let stale = shell("python3 replay.py --tries 1");
     assert!(

@@ -39,8 +39,13 @@ impl Run {
         Some(Self { place, output })
     }
 
-    /// The same with `stores/rewrite.yaml`.
-    pub fn of_toy(mistake: &str, faults: &[&str], args: &[&str], verdict: i32) -> Option<Self> {
+    /// Like [`Self::new`], for the toy store `stores/rewrite.yaml`.
+    pub fn with_toy_store(
+        mistake: &str,
+        faults: &[&str],
+        args: &[&str],
+        verdict: i32,
+    ) -> Option<Self> {
         let (spec, system) = (
             spec(&format!("mistake: {mistake}"), faults),
             store("rewrite.yaml"),
@@ -68,7 +73,7 @@ impl Run {
 #[test]
 fn a_kill_between_an_unlink_and_a_rename_loses_the_file() {
     let kill = at("kill", "matched", 1500, BEFORE_RENAME);
-    let Some(run) = Run::of_toy("unlink-first", &[&kill], &[], INVALID) else {
+    let Some(run) = Run::with_toy_store("unlink-first", &[&kill], &[], INVALID) else {
         return;
     };
     let proof = &run.effects()[0]["proof"];
@@ -89,7 +94,7 @@ fn a_correct_store_survives_crashes_inside_its_recovery_and_failed_operations() 
         at("disk-slow", "one", 2500, "after sync-dir ."),
     ];
     let faults = faults.each_ref().map(String::as_str);
-    if let Some(run) = Run::of_toy("none", &faults, &[], VALID) {
+    if let Some(run) = Run::with_toy_store("none", &faults, &[], VALID) {
         assert!(run.output.contains("6 of 6 took effect"), "{}", run.output);
     }
 }
@@ -99,7 +104,7 @@ fn a_store_that_ignores_failed_renames_loses_writes() {
     // An error may hit a probe's write, which is not checked.
     let errors = [0, 500, 1000, 1500, 2000, 2500, 3000]
         .map(|start_ms| at("disk-error", "matched", start_ms, BEFORE_RENAME));
-    Run::of_toy(
+    Run::with_toy_store(
         "ignore-errors",
         &errors.each_ref().map(String::as_str),
         &[],
@@ -111,7 +116,7 @@ fn a_store_that_ignores_failed_renames_loses_writes() {
 fn a_point_that_is_not_reached_fails_the_fault_and_names_similar_ones() {
     let kill = "{kind: kill, target: matched, start_ms: 1500, duration_ms: 100, \
                 when: {file: 'before rename tmp*.new -> state.db', within_ms: 300}}";
-    let Some(run) = Run::of_toy("none", &[kill], &[], UNKNOWN) else {
+    let Some(run) = Run::with_toy_store("none", &[kill], &[], UNKNOWN) else {
         return;
     };
     let hint = format!("first started: `{BEFORE_RENAME}` (n1: ");

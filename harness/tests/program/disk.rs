@@ -19,7 +19,7 @@ pub const DISK_ERROR: &str =
 pub fn spec(settings: &str, faults: &[&str]) -> String {
     let load = "nodes: 1, workloads: [ledger], time: 4s, rate: 40, clients: 2, min_ops: 5, quiet: 0s, prefill: 0B";
     let schedule = faults.join(", ");
-    // A retried sync drops just one write, which must be the workload's: nobody checks those of probes.
+    // A retried sync drops just one write. It must be the workload's, because probe writes are not checked.
     let probe_every = if settings.contains("fsync: retry") {
         "10s"
     } else {

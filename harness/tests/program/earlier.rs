@@ -1,4 +1,5 @@
-//! What an earlier version left opens whole; its verdicts and measures stay, but for those that were wrong.
+//! Tests that the output of earlier versions can still be read, with the same verdicts and metrics except where those
+//! were wrong.
 
 use crate::kept::{self, CUT_SHORT, NIGHT, OTHER_RUN, RUN, SUITE, SWEEP};
 use crate::workplace::Workplace;
@@ -17,7 +18,7 @@ fn place() -> Workplace {
 
 fn results(place: &Workplace, run: &str) -> Value {
     let path = place.dir.path().join("runs").join(run).join("results.json");
-    // These words were wrong of faults that no client noticed.
+    // The old wording was wrong for faults that no client noticed.
     let text = fs::read_to_string(path).unwrap().replace(
         "stopped the service",
         "took the leader or the majority away",
@@ -26,7 +27,7 @@ fn results(place: &Workplace, run: &str) -> Value {
 }
 
 #[test]
-fn a_run_is_judged_again_and_comes_to_the_same() {
+fn an_old_run_is_checked_again_with_the_same_results() {
     let place = place();
     let before = results(&place, RUN);
     let run = format!("runs/{RUN}");
@@ -45,7 +46,7 @@ fn a_run_is_judged_again_and_comes_to_the_same() {
     for (now, then) in [("first_success", "first_success"), ("rejoin", "rejoin")] {
         assert_eq!(after["rto"][now], before["rto"][then], "{now}");
     }
-    // Of three recoveries one was cut off before the load was steady, and had been left out.
+    // One of the three recoveries was censored before the load was steady, and the old version omitted it.
     let (now, then) = (&after["rto"]["steady"], &before["rto"]["steady"]);
     assert_eq!((&then["n"], &then["p95_ms"]), (&2.into(), &600.0.into()));
     assert_eq!((&now["n"], &now["cut_off"]), (&3.into(), &1.into()));
@@ -61,7 +62,7 @@ fn a_run_is_judged_again_and_comes_to_the_same() {
 }
 
 #[test]
-fn a_run_that_was_killed_without_marks_is_measured_up_to_there() {
+fn a_killed_run_without_phase_times_is_measured_up_to_its_last_record() {
     let place = place();
     let run = format!("runs/{CUT_SHORT}");
     let (code, stdout, stderr) = place.run(&["analyze", &run, "-q"]);
@@ -76,7 +77,7 @@ fn a_run_that_was_killed_without_marks_is_measured_up_to_there() {
 }
 
 #[test]
-fn runs_suites_nights_and_sweeps_are_compared() {
+fn old_runs_suites_and_sweeps_are_compared() {
     let place = place();
     for (base, new, expected) in [
         (RUN, OTHER_RUN, "1 and 1 runs"),
@@ -104,7 +105,7 @@ fn runs_suites_nights_and_sweeps_are_compared() {
 }
 
 #[test]
-fn a_suite_goes_on_after_its_earlier_nights() {
+fn a_suite_extends_its_old_history() {
     let place = place();
     let suite = place.write(
         "kept.yaml",
@@ -131,7 +132,7 @@ fn a_suite_goes_on_after_its_earlier_nights() {
 }
 
 #[test]
-fn a_sweep_is_reported_anew() {
+fn the_report_of_an_old_sweep_is_regenerated() {
     let place = place();
     let sweep = format!("runs/{SWEEP}");
     let report = ["sweep", &sweep, "--report", "--rto", "2s"];
@@ -147,12 +148,12 @@ fn a_sweep_is_reported_anew() {
 }
 
 #[test]
-fn every_kind_of_folder_of_8ebd162_opens_and_goes_on() {
+fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     let place = Workplace::new();
     kept::copy_second_to(&place.dir.path().join("runs"));
     let run = "run/20261222T121828Z-5";
     let before = results(&place, run);
-    // Too few operations were asked of it.
+    // The run has too few operations, so its verdict is unknown.
     let (code, stdout, stderr) = place.run(&["analyze", &format!("runs/{run}"), "-q"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
     let after = results(&place, run);
@@ -184,7 +185,7 @@ fn every_kind_of_folder_of_8ebd162_opens_and_goes_on() {
         "{stdout}"
     );
 
-    // No run fits into this time: the answer is that of the runs that were made.
+    // No new run fits into this time, so the result comes from the stored runs.
     let tuning = "runs/tune/strata/20261222T121928Z-8";
     let (code, stdout, stderr) = place.run(&["tune", tuning, "--for", "1s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");

@@ -1,4 +1,4 @@
-//! Runs in which the servers misbehave without a fault: what they leave behind is judged.
+//! Tests that outages, panics and crashes are detected when no fault was injected.
 
 use crate::runs::turn;
 use crate::workplace::Workplace;
@@ -7,11 +7,11 @@ use nix::unistd::Pid;
 use std::io::Write;
 use std::time::Duration;
 
-/// Longer than the outage that is held against a service, with room for a slow machine.
+/// Longer than the tolerated outage, with a margin for slow machines.
 const STOPPED: Duration = Duration::from_secs(9);
 
 #[test]
-fn an_outage_a_panic_and_a_crash_that_nobody_caused_are_found() {
+fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
     let _turn = turn();
     let place = Workplace::new();
     let args = [
@@ -40,7 +40,7 @@ fn an_outage_a_panic_and_a_crash_that_nobody_caused_are_found() {
     writeln!(log, "{panic}").unwrap();
     let log = std::fs::read_to_string(&path).unwrap();
     let line = 1 + log.lines().position(|line| line == panic).unwrap();
-    // Without a majority nobody is served.
+    // Without a majority, the cluster is unavailable.
     for server in &servers[..3] {
         kill(*server, Signal::SIGSTOP).unwrap();
     }
@@ -74,7 +74,7 @@ fn an_outage_a_panic_and_a_crash_that_nobody_caused_are_found() {
     }
 }
 
-/// The server processes in the order of their nodes.
+/// Returns the server processes in the order of their nodes.
 fn servers(journal: &str) -> Vec<Pid> {
     let lines = journal.lines().skip(1);
     let numbers = lines.map(|line| {

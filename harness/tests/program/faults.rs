@@ -1,4 +1,4 @@
-//! Faults that overlap, and the finer ones, on real processes, links and disks.
+//! Tests overlapping and fine-grained faults on real processes, links and disks.
 
 use crate::runs::{servers_of, turn};
 use crate::systems::is_installed;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const LIGHT: &str =
     "nodes: 3\nrate: 100\nclients: 6\nmin_ops: 1\nprefill: 0B\nquiet: 0s\nprobe_every: 100ms";
 
-/// A spec with a fault on each of three nodes, all in force for a minute.
+/// Returns a spec with a fault on each of three nodes, all active for a minute.
 pub fn three_at_once(kinds: [&str; 3]) -> String {
     let faults = (1..).zip(kinds).map(|(node, kind)| {
         format!("- {{kind: {kind}, target: n{node}, start_ms: {node}00, duration_ms: 60000}}\n")
@@ -19,19 +19,19 @@ pub fn three_at_once(kinds: [&str; 3]) -> String {
     format!("{LIGHT}\nschedule:\n{}", String::from_iter(faults))
 }
 
-/// Waits until so many faults of the newest run below this folder have taken effect.
+/// Waits until `count` faults of the newest run under `folder` have taken effect.
 pub fn await_faults(run: &mut Child, folder: &Path, count: usize) {
     let end = Instant::now() + Duration::from_secs(90);
     let journal =
         || std::fs::read_to_string(folder.join("runs/latest/faults.jsonl")).unwrap_or_default();
     while journal().matches("\"effective\"").count() < count {
-        assert!(run.try_wait().unwrap().is_none(), "it ended by itself");
+        assert!(run.try_wait().unwrap().is_none(), "the run exited early");
         assert!(Instant::now() < end, "{}", journal());
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// Whether this machine can have these faults in namespaces.
+/// Returns whether this machine supports these faults in network namespaces.
 pub fn can_have(kinds: &str) -> bool {
     let (code, _, why_not) =
         Workplace::new().run(&["test", "--env", "netns", "--nemesis", kinds, "--plan"]);
@@ -63,12 +63,12 @@ fn a_run_that_is_killed_amid_three_faults_leaves_nothing() {
         assert_eq!(servers_of(&place), [""; 0], "{env}");
         let (code, healed, stderr) = place.run(&["heal"]);
         assert_eq!(code, 0, "{healed}{stderr}");
-        assert!(healed.contains(" 0 processes ended"), "{healed}");
+        assert!(healed.contains(" 0 processes terminated"), "{healed}");
     }
 }
 
 #[test]
-fn strata_lives_through_finer_faults_that_overlap() {
+fn strata_survives_overlapping_fine_grained_faults() {
     if !can_have("power-loss,clock") {
         return;
     }
@@ -91,7 +91,7 @@ fn strata_lives_through_finer_faults_that_overlap() {
 }
 
 #[test]
-fn a_wrong_clock_of_clients_loses_writes_where_the_latest_stamp_wins() {
+fn client_clock_skew_loses_writes_in_a_last_write_wins_store() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -113,7 +113,7 @@ port: 8080
 server: {start: [python3, -m, http.server, '8080', --bind, '{addr}']}
 client: {program: [python3, store.py], operations: [read, write, cas], parallel: 200, stamps: true}";
     place.write("a.yaml", description);
-    // The store forgives half a minute.
+    // The store tolerates 30 s of clock skew.
     for (jump, expected) in [("half-second-behind", 0), ("minute-behind", 1)] {
         let fault = format!(
             "kind: client-clock, variant: {jump}, target: n1, start_ms: 0, duration_ms: 3000"

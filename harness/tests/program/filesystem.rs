@@ -5,9 +5,9 @@ use crate::disk::{INVALID, POWER_LOSS, VALID};
 
 #[test]
 fn a_missing_directory_sync_loses_writes_only_if_names_can_be_lost() {
-    Run::of_toy("no-directory-sync", &[POWER_LOSS], &[], VALID);
+    Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &[], VALID);
     let posix = ["--filesystem", "posix"];
-    let Some(run) = Run::of_toy("no-directory-sync", &[POWER_LOSS], &posix, INVALID) else {
+    let Some(run) = Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &posix, INVALID) else {
         return;
     };
     let lost = run.effects()[0]["proof"]["lost_operations"].to_string();
@@ -24,6 +24,6 @@ fn a_store_that_syncs_its_directory_survives_both_levels() {
     ];
     for level in ["ordered", "posix"] {
         let faults = faults.each_ref().map(String::as_str);
-        Run::of_toy("none", &faults, &["--filesystem", level], VALID);
+        Run::with_toy_store("none", &faults, &["--filesystem", level], VALID);
     }
 }

@@ -4,7 +4,7 @@ use crate::workplace::Workplace;
 use serde_json::Value;
 
 #[test]
-fn nothing_goes_without_delete_and_then_only_what_no_rule_keeps() {
+fn only_unprotected_runs_are_removed_and_only_with_delete() {
     let place = Workplace::new();
     let spec = place.write(
         "quick.yaml",
@@ -29,17 +29,22 @@ fn nothing_goes_without_delete_and_then_only_what_no_rule_keeps() {
     let (code, stdout, stderr) = place.run(&["gc", "--keep-last", "2"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(
-        stdout.contains("would remove 1 run,") && stdout.contains("nothing was touched"),
+        stdout.contains("would remove 1 run,") && stdout.contains("nothing was deleted"),
         "{stdout}"
     );
     assert_eq!(runs(), 3);
 
     let (code, stdout, stderr) = place.run(&["gc", "--keep-last", "2", "--delete", "--json"]);
     assert_eq!(code, 0, "{stderr}");
-    let told: Value = serde_json::from_str(&stdout).unwrap();
+    let printed: Value = serde_json::from_str(&stdout).unwrap();
     let goes = |run: &&Value| run["goes"] == true;
     assert_eq!(
-        told["runs"].as_array().unwrap().iter().filter(goes).count(),
+        printed["runs"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(goes)
+            .count(),
         1
     );
     assert_eq!(runs(), 2);

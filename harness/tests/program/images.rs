@@ -1,4 +1,4 @@
-//! Stores from container images, as other people's tools make and serve them.
+//! Tests stores in container images, as third-party tools build and serve them.
 
 use crate::runs::turn;
 use crate::systems::store;
@@ -20,7 +20,8 @@ fn sh(place: &Workplace, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// With `db.yaml`, made of a Compose file for an image of etcd, and a helper that reads what the server writes.
+/// Returns a workplace with `db.yaml`, translated from a Compose file for an etcd image, and a helper that reads the
+/// server's files.
 pub fn with_etcd() -> Option<Workplace> {
     let place = has(&["etcd", "umoci"]).then(Workplace::new)?;
     sh(&place, &text::shell::quoted(&store("etcd-image.sh")));
@@ -40,14 +41,14 @@ server:
     Some(place)
 }
 
-/// A run of that with these further arguments, in which all servers start twice at least.
+/// Runs a test of [`with_etcd`]'s store with additional arguments. Every server starts at least twice.
 pub fn test_etcd(place: &Workplace, more: &[&str]) {
     let line = "test --system db.yaml --nodes 3 --time 10s --rate 50 --clients 6 --min-ops 20 --seed 1 --nemesis power-loss";
     let (code, output, errors) = place.run(&[&Vec::from_iter(line.split(' ')), more].concat());
     assert_eq!(code, 0, "{output}{errors}");
-    let said = sh(place, "grep '^as ' runs/latest/nodes/n2/etcd.log");
+    let logged = sh(place, "grep '^as ' runs/latest/nodes/n2/etcd.log");
     let expected = "as 999:998 in /opt/db with seed mounted n2\nas 999:998 in /opt/db with seed changed n2 n2\n";
-    assert!(said.starts_with(expected), "{said}");
+    assert!(logged.starts_with(expected), "{logged}");
     assert_eq!(
         sh(
             place,
@@ -64,7 +65,7 @@ pub fn test_etcd(place: &Workplace, more: &[&str]) {
 }
 
 #[test]
-fn the_cluster_of_a_compose_file_runs_as_its_image_says() {
+fn the_cluster_of_a_compose_file_runs_with_its_image_configuration() {
     if let Some(why) = testbed::disk::unavailable() {
         return skip(&why);
     }
@@ -111,13 +112,13 @@ fn services_that_differ_keep_their_names_commands_and_shared_volume() {
     );
 }
 
-/// Serves the layout `db` to those who fetch a token first, as public registries do.
+/// Serves the OCI layout `db` with token authentication, as public registries do.
 fn registry(place: &Workplace, runtime: &tokio::runtime::Runtime) -> String {
     let listener = runtime
         .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
         .unwrap();
     let (address, layout) = (listener.local_addr().unwrap(), place.dir.path().join("db"));
-    let answer = move |request: Request| async move {
+    let respond = move |request: Request| async move {
         let last = request.uri().path().rsplit('/').next().unwrap();
         if last == "token" {
             return r#"{"token": "anybody"}"#.into_response();
@@ -137,7 +138,7 @@ fn registry(place: &Workplace, runtime: &tokio::runtime::Runtime) -> String {
             .map_err(|_| StatusCode::NOT_FOUND)
             .into_response()
     };
-    runtime.spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+    runtime.spawn(axum::serve(listener, axum::Router::new().fallback(respond)).into_future());
     address.to_string()
 }
 

@@ -1,4 +1,4 @@
-//! The `shakedown` program from outside, as its users meet it.
+//! End-to-end tests of the `shakedown` program.
 
 mod archive;
 mod backups;

@@ -1,6 +1,6 @@
 //! Servers of described stores that lag, are removed, lose their disks or join late.
 
-use crate::blame::said;
+use crate::blame::run_expecting;
 use crate::runs::turn;
 use crate::shipper::{run, workplace};
 use crate::tools::has;
@@ -54,7 +54,7 @@ fn servers_join_late_are_removed_and_are_wiped_with_proof() {
 }
 
 #[test]
-fn a_wiped_server_is_prepared_and_restarted_if_the_description_says_so() {
+fn a_wiped_server_is_prepared_and_restarted_as_described() {
     let prepare = r#"wipe: {prepare: {command: [sh, -c, "echo {leader} > {dir}/followed"]}}"#;
     let Some(place) = workplace(prepare) else {
         return;
@@ -101,7 +101,7 @@ fn slow_etcd_survives_a_late_join_a_replacement_and_a_wipe() {
         return;
     }
     let (_turn, place) = (turn(), Workplace::new());
-    said(
+    run_expecting(
         &place,
         "test --system etcd --nodes 3 --rate 60 --min-ops 20 --prefill 64KiB --nemesis join,members,wipe --time 32s --seed 2 -q",
         0,

@@ -1,4 +1,4 @@
-//! Parts of suites and sweeps on several machines, and the one result that is made of them.
+//! Tests splitting suites and sweeps across machines, and merging the parts.
 
 use crate::workplace::Workplace;
 use serde_json::Value;
@@ -22,7 +22,7 @@ control_time: 1s
 ";
 
 #[test]
-fn nights_of_two_machines_become_one() {
+fn suite_parts_from_two_machines_are_merged() {
     let place = Workplace::new();
     place.write("quick.yaml", SUITE);
     let part = |part: &str, runs: &str| {
@@ -69,7 +69,7 @@ fn the_same_part_twice_is_refused() {
 }
 
 #[test]
-fn sweeps_of_two_machines_become_one_that_could_go_on() {
+fn sweep_parts_from_two_machines_are_merged_into_a_resumable_sweep() {
     let place = Workplace::new();
     place.write("quick.yaml", SWEEP);
     for (part, runs) in [("1/2", "one"), ("2/2", "two")] {
@@ -95,7 +95,7 @@ fn sweeps_of_two_machines_become_one_that_could_go_on() {
         .collect();
     assert_eq!(numbers, [1, 2, 3]);
     assert_eq!(sweep["repeats"].as_array().unwrap().len(), 3);
-    // It has all that it wants: nothing more is run.
+    // The merged sweep is complete, so resuming it runs nothing.
     let resume = sweep["resume"].as_str().unwrap();
     let folder = resume.strip_prefix("shakedown sweep ").unwrap();
     let (code, _, stderr) = place.run(&["sweep", folder, "-q"]);
@@ -105,7 +105,7 @@ fn sweeps_of_two_machines_become_one_that_could_go_on() {
 }
 
 #[test]
-fn what_holds_no_runs_is_named() {
+fn a_directory_without_runs_is_named_in_the_error() {
     let place = Workplace::new();
     std::fs::create_dir(place.dir.path().join("empty")).unwrap();
     for folder in ["empty", "missing"] {

@@ -1,4 +1,4 @@
-//! A plan that is only printed is held to the same as a run: what one refuses, so does the other, before there is a folder.
+//! Tests that `--plan` and a real run reject the same specs, before any directory is created.
 
 use crate::workplace::Workplace;
 
@@ -13,7 +13,7 @@ schedule:
 ";
 
 #[test]
-fn a_plan_is_refused_for_what_its_run_would_be() {
+fn a_plan_and_its_run_are_rejected_for_the_same_reasons() {
     let place = Workplace::new();
     place.write("schedule.yaml", SCHEDULE);
     place.write("latest.yaml", "{name: latest, time: 5s}");
@@ -54,12 +54,12 @@ fn a_plan_is_refused_for_what_its_run_would_be() {
     }
     assert!(
         !place.dir.path().join("runs").exists(),
-        "a refused run leaves no folder"
+        "a rejected run leaves no directory"
     );
 }
 
 #[test]
-fn suites_comparisons_and_sweeps_are_held_to_it_too() {
+fn suites_comparisons_and_sweeps_are_validated_like_runs() {
     let place = Workplace::new();
     place.write("schedule.yaml", SCHEDULE);
     let test = SCHEDULE.trim().replace('\n', "\n    ");

@@ -1,6 +1,6 @@
-//! Servers one by one: whether their copies agree, and how much each is asked.
+//! Tests the comparison of replicas and the per-server `load` rules.
 
-use crate::blame::said;
+use crate::blame::run_expecting;
 use crate::runs::turn;
 use crate::systems::is_installed;
 use crate::tools::skip;
@@ -9,7 +9,7 @@ use checker::{History, Phase};
 
 const SHORT: &str = "--nodes 3 --nemesis none --workload ledger --min-ops 1 --quiet-period 0s -q";
 
-/// A store whose copies are as `copies.py` is told.
+/// Returns a workplace with a store whose replicas behave as the mode `how` of `copies.py` specifies.
 fn copies(how: &str) -> Workplace {
     let place = Workplace::new();
     place.write("copies.py", include_str!("../stores/copies.py"));
@@ -25,7 +25,7 @@ fn copies(how: &str) -> Workplace {
 }
 
 #[test]
-fn a_described_store_is_told_diverged_stale_or_agreed_while_clients_see_nothing() {
+fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -36,12 +36,12 @@ fn a_described_store_is_told_diverged_stale_or_agreed_while_clients_see_nothing(
         ("agrees", 0, ""),
     ] {
         let place = copies(how);
-        said(
+        run_expecting(
             &place,
             &format!("test --system a.yaml --rate 50 --clients 3 --time 2s {SHORT}"),
             code,
         );
-        said(&place, "analyze -q", code);
+        run_expecting(&place, "analyze -q", code);
         let checks = &place.results()["checks"];
         let reason = checks["replicas"]["reason"].as_str().unwrap_or_default();
         assert!(
@@ -58,7 +58,7 @@ fn a_described_store_is_told_diverged_stale_or_agreed_while_clients_see_nothing(
 fn a_server_of_strata_that_skips_entries_has_diverged() {
     let _turn = turn();
     let place = Workplace::new();
-    said(
+    run_expecting(
         &place,
         &format!("test --set bug=entry-skipped --prefill 0B --time 5s {SHORT}"),
         1,
@@ -76,13 +76,16 @@ fn each_server_gets_the_load_of_its_rule() {
     let _turn = turn();
     let place = Workplace::new();
     place.write("s.yaml", "load: [{servers: n4, rate: 1}]");
-    assert!(said(&place, "test s.yaml --nodes 3 --plan", 254).contains("`n4` names no servers"));
+    assert!(
+        run_expecting(&place, "test s.yaml --nodes 3 --plan", 254)
+            .contains("`n4` names no servers")
+    );
     place.write(
         "s.yaml",
         "schedule: [{kind: partition, variant: one, target: n3, start_ms: 1000, duration_ms: 2000, pause_ms: 500}]\n\
          load: [{servers: hit, during: 1, rate: 0}, {servers: n1, read_percent: 100}, {servers: n2, rate: 5}]",
     );
-    said(
+    run_expecting(
         &place,
         "test s.yaml --nodes 3 --clients 9 --rate 200 --time 5s --min-ops 1 --quiet-period 0s -q",
         0,

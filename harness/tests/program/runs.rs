@@ -1,48 +1,48 @@
-//! Real runs: short ones, on whatever environment this machine allows.
+//! Short end-to-end runs, in whichever environment this machine supports.
 
 use crate::workplace::Workplace;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-/// Clusters that may run at the same time: they mostly wait, and more would disturb each other's timing.
-const PLACES: usize = 2;
+/// Maximum number of concurrent clusters. They are mostly idle, but more would disturb each other's timing.
+const SLOTS: usize = 2;
 
 static TAKEN: Mutex<usize> = Mutex::new(0);
-static LEFT: Condvar = Condvar::new();
+static RELEASED: Condvar = Condvar::new();
 
-/// Places for clusters, until it is dropped.
+/// A permit to run a cluster. It is released on drop.
 pub struct Turn {
-    places: usize,
+    slots: usize,
 }
 
-/// Waits until a cluster may be started beside others.
+/// Waits for a permit to run a cluster alongside others.
 pub fn turn() -> Turn {
     Turn::take(1)
 }
 
-/// Waits until no other cluster is there, and keeps them away.
+/// Waits for a permit that excludes all other clusters.
 pub fn alone() -> Turn {
-    Turn::take(PLACES)
+    Turn::take(SLOTS)
 }
 
 impl Turn {
-    fn take(places: usize) -> Self {
-        // First come, first served: who needs all places gets them in the end.
+    fn take(slots: usize) -> Self {
+        // Waiters queue up, so that one that needs all slots is not starved.
         static QUEUE: Mutex<()> = Mutex::new(());
         let _first = QUEUE.lock().unwrap();
         let taken = TAKEN.lock().unwrap();
-        let mut taken = LEFT
-            .wait_while(taken, |taken| *taken + places > PLACES)
+        let mut taken = RELEASED
+            .wait_while(taken, |taken| *taken + slots > SLOTS)
             .unwrap();
-        *taken += places;
-        Self { places }
+        *taken += slots;
+        Self { slots }
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        *TAKEN.lock().unwrap() -= self.places;
-        LEFT.notify_one();
+        *TAKEN.lock().unwrap() -= self.slots;
+        RELEASED.notify_one();
     }
 }
 
@@ -85,20 +85,20 @@ fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
     ] {
         assert!(run.join(file).metadata().unwrap().len() > 0, "{file}");
     }
-    // The same files, judged again, give the same verdict; and the stored spec names the same plan.
+    // Checking the same files again gives the same verdict, and the stored spec gives the same plan.
     let (code, _, stderr) = place.run(&["analyze", "--quiet"]);
     assert_eq!(code, 0, "{stderr}");
     let (_, plan, stderr) = place.run(&["test", "runs/latest/spec.yaml", "--plan"]);
     assert!(plan.starts_with("seed 4,"), "{plan}{stderr}");
     let (code, healed, _) = place.run(&["heal"]);
     assert!(
-        code == 0 && healed.contains("0 processes ended"),
+        code == 0 && healed.contains("0 processes terminated"),
         "{healed}"
     );
 }
 
 #[test]
-fn servers_hand_over_leave_and_join_while_clients_go_on() {
+fn servers_transfer_leadership_leave_and_join_under_load() {
     let _turn = turn();
     let place = Workplace::new();
     let args = [
@@ -141,17 +141,17 @@ fn reads_from_stale_servers_are_found() {
     let place = Workplace::new();
     let weak = "test --time 15s --set reads=local --nemesis partition,pause -q";
     let weak: Vec<&str> = weak.split(' ').collect();
-    let mut told = String::new();
-    // Now and then nobody happens to read what a server that is cut off missed.
+    let mut output = String::new();
+    // With some seeds, no client happens to read a stale value from a partitioned server.
     for seed in ["3", "4", "5", "6"] {
         let (code, stdout, _) = place.run(&[&weak[..], &["--seed", seed]].concat());
         if code == 1 && stdout.contains("not linearizable") {
             return;
         }
         assert_eq!(code, 0, "{stdout}");
-        told += &stdout;
+        output += &stdout;
     }
-    panic!("no stale read was found: {told}");
+    panic!("no stale read was found: {output}");
 }
 
 #[test]
@@ -160,9 +160,9 @@ fn a_power_loss_without_syncs_costs_acknowledged_writes() {
     let place = Workplace::new();
     let weak = "test --time 12s --set sync=never --set disk=power-loss --nemesis power-loss -q";
     let weak: Vec<&str> = weak.split(' ').collect();
-    let mut told = String::new();
-    // Now and then a server finds that it knows of entries which nobody has any more, and stops for good: then the run is
-    // invalid as well, but nobody can count what was lost.
+    let mut output = String::new();
+    // Sometimes a server finds that entries it knows of are lost everywhere, and stops permanently. That run is invalid
+    // too, but its lost writes cannot be counted.
     for seed in ["3", "4", "5"] {
         let (code, stdout, _) = place.run(&[&weak[..], &["--seed", seed]].concat());
         assert_eq!(code, 1, "{stdout}");
@@ -170,9 +170,9 @@ fn a_power_loss_without_syncs_costs_acknowledged_writes() {
             assert!(place.results()["rpo"]["lost"].as_u64().unwrap() > 0);
             return;
         }
-        told += &stdout;
+        output += &stdout;
     }
-    panic!("no loss was counted: {told}");
+    panic!("no loss was counted: {output}");
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn a_run_in_which_hardly_anything_happened_is_unknown() {
 }
 
 #[test]
-fn a_killed_harness_leaves_nothing_and_its_history_can_be_judged() {
+fn a_killed_harness_leaves_nothing_and_its_history_can_be_checked() {
     let _turn = turn();
     for env in ["auto", "loopback"] {
         let place = Workplace::new();
@@ -207,9 +207,9 @@ fn a_killed_harness_leaves_nothing_and_its_history_can_be_judged() {
         let (code, stdout, stderr) = place.run(&["analyze", "-q"]);
         assert!(
             code == 2,
-            "a run that was cut short is unknown: {code} {stdout}{stderr}"
+            "a killed run is unknown: {code} {stdout}{stderr}"
         );
-        // What the probes had seen by then is measured.
+        // The probes recorded until then are measured.
         assert!(stdout.contains("The run was cut short") || stdout.contains("of the time"));
         let results = place.results();
         let service = &results["availability"]["service"];
@@ -221,25 +221,25 @@ fn a_killed_harness_leaves_nothing_and_its_history_can_be_judged() {
                 .unwrap()
                 > 0
         );
-        // A list whose last append was followed by a read is known; of the others nothing is said.
+        // Loss can be measured only for lists that were read after their last append.
         let rpo = &results["rpo"];
         let unread = rpo["unread_lists"].as_u64().unwrap_or(0);
         assert!(
             rpo["measured"] == false || unread > 0,
-            "ledgers were not read in the end: {rpo}"
+            "the ledgers had no final reads: {rpo}"
         );
     }
 }
 
 #[test]
-fn an_interrupted_run_is_healed_judged_and_saved() {
+fn an_interrupted_run_is_healed_checked_and_saved() {
     let _turn = turn();
     let place = Workplace::new();
     let mut child = place
         .command(&["test", "--time", "60s", "--seed", "6", "-q"])
         .spawn()
         .unwrap();
-    // Long enough for a fault and for the floor of operations.
+    // Wait long enough for one fault and for `min_ops` operations.
     place.await_history(1_000_000);
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
@@ -250,7 +250,7 @@ fn an_interrupted_run_is_healed_judged_and_saved() {
     assert_eq!(servers_of(&place), Vec::<String>::new());
 }
 
-/// Server processes whose command line names this workplace.
+/// Returns the server processes whose command line names this workplace.
 pub fn servers_of(place: &Workplace) -> Vec<String> {
     let dir = place.dir.path().display().to_string();
     let end = Instant::now() + Duration::from_secs(5);

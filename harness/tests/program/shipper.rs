@@ -30,6 +30,6 @@ pub fn run(place: &Workplace, schedule: &str, flags: &str, code: i32) -> Value {
          quiet: 0s, nemesis: [], schedule: [{schedule}]}}"
     );
     place.write("spec.yaml", &spec);
-    crate::blame::said(place, format!("test spec.yaml -q {flags}").trim_end(), code);
+    crate::blame::run_expecting(place, format!("test spec.yaml -q {flags}").trim_end(), code);
     place.results()
 }

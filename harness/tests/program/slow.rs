@@ -1,4 +1,4 @@
-//! Stores that are slow, consist of several programs, or share a folder.
+//! Tests stores that are slow, consist of several programs, or share a directory.
 
 use crate::runs::turn;
 use crate::systems::is_installed;
@@ -21,28 +21,28 @@ fn scheduled(place: &Workplace, faults: &[(&str, &str)]) -> (i32, String) {
     (code, stdout + &stderr)
 }
 
-fn of_run(place: &Workplace, file: &str) -> String {
+fn read_run_file(place: &Workplace, file: &str) -> String {
     std::fs::read_to_string(place.dir.path().join("runs/latest").join(file)).unwrap()
 }
 
 #[test]
-fn slow_answers_are_no_outage_and_a_fault_hits_only_the_helper_that_it_names() {
+fn slow_responses_are_not_an_outage_and_a_fault_hits_only_its_helper() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
     let (_turn, place) = (turn(), Workplace::new());
-    let (code, said) = scheduled(
+    let (code, output) = scheduled(
         &place,
         &[("kill", "leader/worker"), ("pause", "all/worker")],
     );
-    assert_eq!(code, 0, "{said}");
+    assert_eq!(code, 0, "{output}");
     assert!(
-        said.contains("2 of 2 took effect") && !said.contains("not whole"),
-        "{said}"
+        output.contains("2 of 2 took effect") && !output.contains("not whole"),
+        "{output}"
     );
-    assert!(!said.contains(" 0.00 % of"), "{said}");
+    assert!(!output.contains(" 0.00 % of"), "{output}");
     let started_again = |helper| {
-        of_run(&place, &format!("nodes/{helper}.starts"))
+        read_run_file(&place, &format!("nodes/{helper}.starts"))
             .trim()
             .lines()
             .count()
@@ -55,7 +55,7 @@ fn slow_answers_are_no_outage_and_a_fault_hits_only_the_helper_that_it_names() {
 }
 
 #[test]
-fn the_shared_folder_loses_power_with_the_last_node() {
+fn the_shared_directory_loses_power_with_the_last_node() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -66,9 +66,9 @@ fn the_shared_folder_loses_power_with_the_last_node() {
     if !place.run(&["doctor"]).1.contains("would use netns") {
         return skip("network namespaces are not available");
     }
-    let (code, said) = scheduled(&place, &[("power-loss", "n1"), ("power-loss", "all")]);
-    assert_eq!(code, 0, "{said}");
-    let journal = of_run(&place, "faults.jsonl");
+    let (code, output) = scheduled(&place, &[("power-loss", "n1"), ("power-loss", "all")]);
+    assert_eq!(code, 0, "{output}");
+    let journal = read_run_file(&place, "faults.jsonl");
     assert_eq!(
         journal.matches(r#""shared":"lost "#).count(),
         1,
@@ -78,7 +78,7 @@ fn the_shared_folder_loses_power_with_the_last_node() {
 }
 
 #[test]
-fn what_can_not_be_done_is_refused_before_the_run() {
+fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -88,8 +88,8 @@ fn what_can_not_be_done_is_refused_before_the_run() {
         (("kill", "n3/worker"), "no node `n3`"),
         (("starve", "n1/worker"), "only kill and pause"),
     ] {
-        let (code, said) = scheduled(&place, &[fault]);
-        assert!(code == 254 && said.contains(why), "{said}");
+        let (code, output) = scheduled(&place, &[fault]);
+        assert!(code == 254 && output.contains(why), "{output}");
     }
     for (server, more, why) in [
         ("status: {command: [a]}", "", "too often"),
@@ -102,13 +102,13 @@ fn what_can_not_be_done_is_refused_before_the_run() {
             "system: a\nport: 1\nserver: {{start: [sleep], {server}}}\noperations: {{read: {{get: /}}}}\n{more}"
         );
         place.write("a.yaml", &text);
-        let (code, _, said) = place.run(&["test", "--system", "a.yaml", "--plan"]);
-        assert!(code == 254 && said.contains(why), "{said}");
+        let (code, _, output) = place.run(&["test", "--system", "a.yaml", "--plan"]);
+        assert!(code == 254 && output.contains(why), "{output}");
     }
 }
 
 #[test]
-fn a_prefill_of_hours_shows_how_far_it_is_and_ends_at_the_first_interrupt() {
+fn a_long_prefill_shows_progress_and_stops_at_the_first_interrupt() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -140,8 +140,8 @@ fn a_prefill_of_hours_shows_how_far_it_is_and_ends_at_the_first_interrupt() {
             .any(|line| line.unwrap().starts_with("load:"))
     );
     assert_eq!(child.wait().unwrap().code(), Some(2));
-    // Flags come before the defaults of the description.
-    let spec = of_run(&place, "spec.yaml");
+    // Flags take precedence over the description's defaults.
+    let spec = read_run_file(&place, "spec.yaml");
     assert!(
         spec.contains("nodes: 1\n") && spec.contains("rate: 7\n"),
         "{spec}"

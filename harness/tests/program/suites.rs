@@ -1,4 +1,4 @@
-//! Suites: what ships is sound, and a night survives whatever ends it.
+//! Tests that the shipped suites are valid, and that a suite run can be resumed however it was stopped.
 
 use crate::runs::turn;
 use crate::tools::skip;
@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Runs of a second each, without servers.
+/// A suite of one-second runs without servers.
 const QUICK: &str = "
 name: quick
 seed: 1
@@ -19,8 +19,8 @@ tests:
 ";
 
 fn shipped() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites");
-    let mut files: Vec<PathBuf> = fs::read_dir(folder)
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites");
+    let mut files: Vec<PathBuf> = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|ending| ending == "yaml"))
@@ -29,16 +29,16 @@ fn shipped() -> Vec<PathBuf> {
     files
 }
 
-/// The folder of the only night of a suite.
-fn night(place: &Workplace, suite: &str) -> PathBuf {
-    let folder = place.dir.path().join("runs/suites").join(suite);
-    let mut nights: Vec<PathBuf> = fs::read_dir(&folder)
+/// Returns the directory of a suite's only run.
+fn suite_run(place: &Workplace, suite: &str) -> PathBuf {
+    let directory = place.dir.path().join("runs/suites").join(suite);
+    let mut suite_runs: Vec<PathBuf> = fs::read_dir(&directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.is_dir())
         .collect();
-    assert_eq!(nights.len(), 1, "{nights:?}");
-    nights.remove(0)
+    assert_eq!(suite_runs.len(), 1, "{suite_runs:?}");
+    suite_runs.remove(0)
 }
 
 fn lines(path: &Path) -> Vec<Value> {
@@ -100,7 +100,7 @@ fn every_shipped_suite_passes_its_own_checks() {
 }
 
 #[test]
-fn a_night_leaves_its_record_and_its_documents() {
+fn a_suite_run_writes_its_records_and_reports() {
     let place = Workplace::new();
     let suite = place.write("quick.yaml", QUICK);
     let summary = place.dir.path().join("step.md");
@@ -122,23 +122,26 @@ fn a_night_leaves_its_record_and_its_documents() {
     let printed: Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!(printed["outcome"], "valid");
     assert_eq!(printed["finished"], true);
-    let night = night(&place, "quick");
-    let runs = lines(&night.join("suite.jsonl"));
+    let suite_run = suite_run(&place, "quick");
+    let runs = lines(&suite_run.join("suite.jsonl"));
     let order: Vec<&str> = runs
         .iter()
         .map(|run| run["test"].as_str().unwrap())
         .collect();
     assert_eq!(order, ["a", "b", "a"]);
     assert!(
-        night
+        suite_run
             .join(runs[0]["run"].as_str().unwrap())
             .join("results.json")
             .is_file()
     );
-    assert_eq!(runs, lines(&night.parent().unwrap().join("history.jsonl")));
-    assert_eq!(printed, document(&night.join("results.json")));
+    assert_eq!(
+        runs,
+        lines(&suite_run.parent().unwrap().join("history.jsonl"))
+    );
+    assert_eq!(printed, document(&suite_run.join("results.json")));
     for file in ["junit.xml", "summary.md", "report.html"] {
-        assert!(night.join(file).is_file(), "{file}");
+        assert!(suite_run.join(file).is_file(), "{file}");
     }
     let junit = fs::read_to_string(place.dir.path().join("here.xml")).unwrap();
     assert_eq!(junit.matches("<testcase").count(), 2);
@@ -150,7 +153,7 @@ fn a_night_leaves_its_record_and_its_documents() {
 }
 
 #[test]
-fn a_missed_threshold_and_one_without_a_measure_end_with_3() {
+fn a_missed_or_unmeasured_threshold_exits_with_3() {
     let place = Workplace::new();
     let suite = QUICK.replace(
         "tests:",
@@ -176,21 +179,21 @@ fn a_missed_threshold_and_one_without_a_measure_end_with_3() {
 }
 
 #[test]
-fn a_night_that_was_killed_goes_on_where_it_was() {
+fn a_killed_suite_run_is_resumed() {
     let place = Workplace::new();
     let suite = place.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 4"));
     let args = ["suite", suite.to_str().unwrap(), "--quiet"];
-    let junit = place.write("here.xml", "last night's");
+    let junit = place.write("here.xml", "from the previous suite run");
     let mut killed = place
         .command(&args)
         .args(["--junit", "here.xml"])
         .spawn()
         .unwrap();
     let recorded = || {
-        let nights = place.dir.path().join("runs/suites/quick");
-        let found = fs::read_dir(nights).ok()?.flatten();
-        let night = found.map(|entry| entry.path()).find(|path| path.is_dir())?;
-        Some(lines(&night.join("suite.jsonl")))
+        let suite_runs = place.dir.path().join("runs/suites/quick");
+        let found = fs::read_dir(suite_runs).ok()?.flatten();
+        let suite_run = found.map(|entry| entry.path()).find(|path| path.is_dir())?;
+        Some(lines(&suite_run.join("suite.jsonl")))
     };
     let end = Instant::now() + Duration::from_secs(60);
     while recorded().is_none_or(|runs| runs.len() < 2) {
@@ -207,24 +210,24 @@ fn a_night_that_was_killed_goes_on_where_it_was() {
         published.contains("<error type=\"unfinished\""),
         "{published}"
     );
-    // Nor does one that can't begin leave the file of another.
+    // A suite that fails to start also removes the stale JUnit file.
     assert_eq!(
         place.run(&["suite", "none.yaml", "--junit", "here.xml"]).0,
         254
     );
     assert!(!junit.exists());
 
-    // Not with other tests than it began with.
+    // It cannot be resumed with a different selection of tests.
     let (code, _, stderr) = place.run(&[&args[..], &["--resume", "--only", "a"]].concat());
     assert!(
-        code == 254 && stderr.contains("is not what"),
+        code == 254 && stderr.contains("the suite has changed since"),
         "{code} {stderr}"
     );
 
     let (code, _, stderr) = place.run(&[&args[..], &["--resume"]].concat());
     assert_eq!(code, 0, "{stderr}");
-    let night = night(&place, "quick");
-    let after = lines(&night.join("suite.jsonl"));
+    let suite_run = suite_run(&place, "quick");
+    let after = lines(&suite_run.join("suite.jsonl"));
     assert_eq!(
         after[..before.len()],
         before[..],
@@ -238,11 +241,14 @@ fn a_night_that_was_killed_goes_on_where_it_was() {
     made.sort();
     made.dedup();
     assert_eq!(made.len(), 5, "no run was made twice: {made:?}");
-    assert_eq!(after, lines(&night.parent().unwrap().join("history.jsonl")));
+    assert_eq!(
+        after,
+        lines(&suite_run.parent().unwrap().join("history.jsonl"))
+    );
 }
 
 #[test]
-fn a_night_that_is_interrupted_says_what_is_missing_and_how_to_go_on() {
+fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
     let place = Workplace::new();
     let suite = place.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 9"));
     let args = ["suite", suite.to_str().unwrap(), "--quiet"];
@@ -264,14 +270,14 @@ fn a_night_that_is_interrupted_says_what_is_missing_and_how_to_go_on() {
     assert_eq!(output.status.code(), Some(2), "{stdout}");
     assert!(stdout.contains("were not made"), "{stdout}");
     assert!(stdout.contains("--resume"), "{stdout}");
-    let night = night(&place, "quick");
-    assert_eq!(document(&night.join("results.json"))["finished"], false);
-    let junit = fs::read_to_string(night.join("junit.xml")).unwrap();
+    let suite_run = suite_run(&place, "quick");
+    assert_eq!(document(&suite_run.join("results.json"))["finished"], false);
+    let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
     assert!(junit.contains("<skipped"), "{junit}");
 }
 
 #[test]
-fn a_budget_of_time_is_spent_on_what_was_run_least() {
+fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
     let place = Workplace::new();
     let suite = place.write("quick.yaml", QUICK);
     let args = ["suite", suite.to_str().unwrap(), "--quiet", "--for"];
@@ -298,7 +304,7 @@ fn a_budget_of_time_is_spent_on_what_was_run_least() {
 }
 
 #[test]
-fn a_violation_is_run_again_and_comes_first_the_next_night() {
+fn a_failing_seed_is_rerun_and_comes_first_in_the_next_suite_run() {
     let _turn = turn();
     let place = Workplace::new();
     let suite = "
@@ -335,27 +341,27 @@ tests: [{name: reads}]
         "{stdout}"
     );
     assert!(stdout.contains("of 1 reruns"), "{stdout}");
-    let night = night(&place, "planted");
-    let junit = fs::read_to_string(night.join("junit.xml")).unwrap();
+    let suite_run = suite_run(&place, "planted");
+    let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
     assert!(junit.contains("<failure type=\"violation\""), "{junit}");
-    let run = night.join(
-        lines(&night.join("suite.jsonl"))[0]["run"]
+    let run = suite_run.join(
+        lines(&suite_run.join("suite.jsonl"))[0]["run"]
             .as_str()
             .unwrap(),
     );
     assert!(run.join("nodes/n1/strata.log").exists() && !run.join("nodes/n1/data").exists());
     assert!(lines(&run.join("shrink/attempts.jsonl")).len() > 1);
     assert!(run.join("shrink/smallest.yaml").exists());
-    let violation = &document(&night.join("results.json"))["violations"][0];
+    let violation = &document(&suite_run.join("results.json"))["violations"][0];
     assert!(
         violation["smallest"]["failed"].as_u64() > Some(0),
         "{violation}"
     );
-    let corpus = lines(&night.parent().unwrap().join("corpus.jsonl"));
+    let corpus = lines(&suite_run.parent().unwrap().join("corpus.jsonl"));
     assert_eq!(corpus.len(), 1);
     assert_eq!(corpus[0]["seed"], corpus[0]["spec"]["seed"]);
 
-    // The next night has other seeds, and that one first.
+    // The next suite run has new seeds, but runs the failing one first.
     let (code, plan, stderr) =
         place.run(&[&args[..], &["--seed", "4", "--plan", "--json"]].concat());
     assert_eq!(code, 0, "{stderr}");

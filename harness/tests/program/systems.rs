@@ -1,4 +1,4 @@
-//! Other people's stores: described by a file, or installed.
+//! Tests third-party stores that a description file defines.
 
 use crate::runs::turn;
 use crate::tools::skip;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 pub use crate::tools::is_installed;
 
-/// The description of a small store in Python.
+/// Returns the path of a file of the toy stores in `tests/stores`.
 pub fn store(name: &str) -> String {
     let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stores");
     stores.join(name).display().to_string()
@@ -18,7 +18,7 @@ fn kv() -> String {
 }
 
 #[test]
-fn a_description_is_tried_and_what_is_wrong_in_it_is_shown() {
+fn system_try_shows_the_errors_in_a_description() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
@@ -27,12 +27,12 @@ fn a_description_is_tried_and_what_is_wrong_in_it_is_shown() {
     let (code, stdout, stderr) = place.run(&["system", "try", &kv()]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
-        stdout.contains("GET /kv/") && stdout.contains("All is as it should be."),
+        stdout.contains("GET /kv/") && stdout.contains("All checks passed."),
         "{stdout}"
     );
     let folder = Path::new(&kv()).with_file_name("kv.py");
     let text = std::fs::read_to_string(kv()).unwrap();
-    // A place that is nowhere in the answers: every read finds nothing.
+    // The responses have no such field, so every read returns nil.
     let wrong = text
         .replace("json.value", "json.valeu")
         .replace("./kv.py", &folder.display().to_string());
@@ -40,7 +40,7 @@ fn a_description_is_tried_and_what_is_wrong_in_it_is_shown() {
     let (code, stdout, _) = place.run(&["system", "try", "wrong.yaml"]);
     assert_eq!(code, 1, "{stdout}");
     assert!(
-        stdout.contains("WRONG: it gave nil, expected 1"),
+        stdout.contains("WRONG: it returned nil, expected 1"),
         "{stdout}"
     );
 }

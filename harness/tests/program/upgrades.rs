@@ -1,6 +1,6 @@
-//! Servers change their release under load.
+//! Tests rolling upgrades under load.
 
-use crate::blame::said;
+use crate::blame::run_expecting;
 use crate::runs::turn;
 use crate::workplace::Workplace;
 use std::fs::{self, Permissions};
@@ -8,7 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 
 const TEST: &str = "test --upgrade-to . --nodes 3 --prefill 16KiB --rate 100 --min-ops 1 --quiet-period 0s --seed 1 -q";
 
-/// With a release that notes each of its starts, and does this before it serves. `$5` is its data folder.
+/// Returns a workplace with a release that logs each start and runs `before` ahead of the server. `$5` is its data
+/// directory.
 fn release(before: &str) -> Workplace {
     let place = Workplace::new();
     let script = format!(
@@ -27,12 +28,12 @@ fn release(before: &str) -> Workplace {
 fn servers_go_to_the_new_release_and_back_under_load() {
     let _turn = turn();
     let place = release("");
-    let plan = said(&place, &format!("{TEST} --time 16s --plan"), 0);
+    let plan = run_expecting(&place, &format!("{TEST} --time 16s --plan"), 0);
     assert!(
         plan.matches("to-new").count() == 3 && plan.contains("to-old"),
         "{plan}"
     );
-    said(&place, &format!("{TEST} --time 16s"), 0);
+    run_expecting(&place, &format!("{TEST} --time 16s"), 0);
     let starts = fs::read_to_string(place.dir.path().join("strata.starts")).unwrap();
     let mut starts = Vec::from_iter(starts.lines());
     starts.sort();
@@ -45,14 +46,18 @@ fn servers_go_to_the_new_release_and_back_under_load() {
 }
 
 #[test]
-fn a_release_that_is_missing_or_can_t_read_the_data_is_refused_before_the_test() {
-    assert!(said(&Workplace::new(), TEST, 254).contains("there is no program `strata` in ."));
-    assert!(said(&Workplace::new(), "test --nemesis upgrade", 254).contains("--upgrade-to"));
+fn a_missing_or_incompatible_release_is_rejected_before_the_test() {
+    assert!(
+        run_expecting(&Workplace::new(), TEST, 254).contains("there is no program `strata` in .")
+    );
+    assert!(
+        run_expecting(&Workplace::new(), "test --nemesis upgrade", 254).contains("--upgrade-to")
+    );
     let _turn = turn();
     let place = release("echo unknown format in $5; exit 1");
-    let refusal = said(&place, TEST, 254);
+    let refusal = run_expecting(&place, TEST, 254);
     assert!(
-        refusal.contains("can't change to the new release") && refusal.contains("unknown format"),
+        refusal.contains("can't upgrade to the new release") && refusal.contains("unknown format"),
         "{refusal}"
     );
     assert!(!place.dir.path().join("runs/latest/history.jsonl").exists());

@@ -1,4 +1,5 @@
-//! Bad input gets one clear message that names the place, and its exit code; nothing is left behind.
+//! Tests the command line. Bad input must give a clear message with its location and the right exit code, and leave no
+//! files.
 
 use crate::workplace::Workplace;
 
@@ -42,12 +43,12 @@ fn bad_input_is_named_and_exits_254() {
     }
     assert!(
         !place.dir.path().join("runs").exists(),
-        "a refused run leaves no folder"
+        "a rejected run leaves no directory"
     );
 }
 
 #[test]
-fn a_reader_that_has_enough_is_no_defect() {
+fn a_closed_pipe_does_not_cause_a_panic() {
     let place = Workplace::new();
     let mut child = place
         .command(&["list"])
@@ -77,7 +78,7 @@ fn output_that_cannot_be_written_does_not_cause_a_panic() {
 }
 
 #[test]
-fn a_history_is_judged_whoever_wrote_it() {
+fn a_handwritten_history_is_checked() {
     let place = Workplace::new();
     let read = |value: &str| {
         format!(
@@ -125,7 +126,7 @@ fn a_history_is_judged_whoever_wrote_it() {
 }
 
 #[test]
-fn histories_of_other_tools_are_judged_and_converted() {
+fn histories_of_other_tools_are_checked_and_converted() {
     let place = Workplace::new();
     place.write(
         "stale.edn",
@@ -164,7 +165,7 @@ fn histories_of_other_tools_are_judged_and_converted() {
 }
 
 #[test]
-fn made_up_histories_are_as_right_as_they_are_wanted() {
+fn generated_histories_are_invalid_only_with_a_planted_violation() {
     let place = Workplace::new();
     let make = |file: &str, plant: &[&str]| {
         let make = ["gen-history", file, "--operations", "300", "--seed", "3"];
@@ -266,7 +267,7 @@ fn every_command_explains_itself() {
 }
 
 #[test]
-fn the_store_in_the_program_is_the_program_strata() {
+fn the_strata_subcommand_behaves_like_the_strata_program() {
     let place = Workplace::new();
     let (code, help, _) = place.run(&["strata", "--help"]);
     for command in ["serve", "restore", "inspect", "verify", "bench"] {

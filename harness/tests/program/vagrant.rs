@@ -1,12 +1,12 @@
-//! Machines that shakedown brought up are switched off again, whatever ends it. Vagrant itself is played by a script here.
+//! Tests that machines started by shakedown are halted however it exits. A stub script replaces vagrant.
 
 use crate::workplace::Workplace;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-/// Notes what it is asked for. n1 runs, n2 does not until it is brought up.
-const PLAYED: &str = r#"#!/bin/sh
+/// A stub that logs its arguments. n1 is running, and n2 is off until `up` is called.
+const STUB: &str = r#"#!/bin/sh
 echo "$@" >> asked
 case "$1" in
     status) printf '1,n1,state,running\n1,n2,state,%s\n' "$(cat state 2> /dev/null || echo poweroff)" ;;
@@ -16,11 +16,11 @@ case "$1" in
 esac
 "#;
 
-/// A place with this script as vagrant, and a folder of machines.
+/// Returns a workplace with the stub as `vagrant`, and a directory with a Vagrantfile.
 fn place() -> Workplace {
     let place = Workplace::new();
     let dir = place.dir.path();
-    fs::write(dir.join("vagrant"), PLAYED).unwrap();
+    fs::write(dir.join("vagrant"), STUB).unwrap();
     fs::set_permissions(dir.join("vagrant"), fs::Permissions::from_mode(0o755)).unwrap();
     fs::create_dir(dir.join("machines")).unwrap();
     fs::write(dir.join("machines/Vagrantfile"), "").unwrap();
@@ -34,31 +34,31 @@ fn heal(place: &Workplace) -> std::process::Command {
     command
 }
 
-fn asked(place: &Workplace) -> String {
+fn calls(place: &Workplace) -> String {
     fs::read_to_string(place.dir.path().join("machines/asked")).unwrap_or_default()
 }
 
 #[test]
-fn only_machines_that_did_not_run_are_switched_off_afterwards() {
+fn only_machines_that_shakedown_started_are_halted() {
     let place = place();
     heal(&place).output().unwrap();
     let all = "status --machine-readable\nup\nssh-config\nhalt n2\n";
-    assert_eq!(asked(&place), all);
+    assert_eq!(calls(&place), all);
     fs::write(place.dir.path().join("machines/state"), "running").unwrap();
     heal(&place).output().unwrap();
     let more = "status --machine-readable\nssh-config\n";
-    assert_eq!(asked(&place), format!("{all}{more}"));
+    assert_eq!(calls(&place), format!("{all}{more}"));
 }
 
 #[test]
-fn machines_are_switched_off_when_shakedown_is_killed_while_they_come_up() {
+fn machines_are_halted_if_shakedown_is_killed_while_they_start() {
     let place = place();
     fs::write(place.dir.path().join("machines/slow"), "").unwrap();
     let mut killed = heal(&place).spawn().unwrap();
     let end = Instant::now() + Duration::from_secs(30);
     let until = |wanted: &str| {
-        while !asked(&place).ends_with(wanted) {
-            assert!(Instant::now() < end, "{}", asked(&place));
+        while !calls(&place).ends_with(wanted) {
+            assert!(Instant::now() < end, "{}", calls(&place));
             std::thread::sleep(Duration::from_millis(10));
         }
     };

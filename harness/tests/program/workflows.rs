@@ -1,5 +1,5 @@
-//! The workflows of the manual, as they stand there: their commands run in a shell, and what they cache is all that the next
-//! night gets.
+//! Tests the CI workflows in docs/nightly.md as written. Their commands run in a shell, and the next job gets only what
+//! they cache.
 
 use crate::workplace::Workplace;
 use serde_yaml::Value;
@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-/// Red every night.
+/// A suite that always misses its threshold.
 const SUITE: &str = "{name: nightly, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}],
     defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
 
@@ -37,8 +37,8 @@ fn texts(list: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// Runs the steps of one job in `place`. `always`: what runs after a failure too.
-fn night(place: &Path, script: &[&str], always: &[&str]) {
+/// Runs the steps of one job in `place`. `always` are the steps that also run after a failure.
+fn job_run(place: &Path, script: &[&str], always: &[&str]) {
     let programs = Path::new(env!("CARGO_BIN_EXE_shakedown")).parent().unwrap();
     fs::create_dir(place.join("suites")).unwrap();
     fs::write(place.join("suites/nightly.yaml"), SUITE).unwrap();
@@ -65,13 +65,13 @@ fn night(place: &Path, script: &[&str], always: &[&str]) {
     }
 }
 
-/// Returns the directory of the second night.
-fn two_nights(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -> Workplace {
+/// Runs two consecutive jobs and returns the directory of the second.
+fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -> Workplace {
     let places = [Workplace::new(), Workplace::new()];
-    let [first, second] = [0, 1].map(|night| places[night].dir.path());
-    night(first, script, always);
+    let [first, second] = [0, 1].map(|job_run| places[job_run].dir.path());
+    job_run(first, script, always);
     fs::rename(first.join(cache), second.join(cache)).unwrap();
-    night(second, script, always);
+    job_run(second, script, always);
     assert!(published.contains(&"junit.xml") && published.contains(&"public"));
     for place in [first, second] {
         let junit = fs::read_to_string(place.join("junit.xml")).unwrap();
@@ -94,7 +94,7 @@ fn two_nights(script: &[&str], always: &[&str], cache: &str, published: &[&str])
 }
 
 #[test]
-fn that_for_github_allows_namespaces_publishes_red_nights_and_survives_an_eviction() {
+fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_eviction() {
     let workflow = workflow("## On GitHub");
     let steps = workflow["jobs"]["nightly"]["steps"].as_sequence().unwrap();
     let of = |always: bool| {
@@ -113,7 +113,7 @@ fn that_for_github_allows_namespaces_publishes_red_nights_and_survives_an_evicti
     };
     let cache = path(true, "cache/save");
     assert_eq!(cache, path(false, "cache/restore"));
-    let second = two_nights(
+    let second = two_jobs(
         &commands(false),
         &commands(true),
         cache,
@@ -124,7 +124,7 @@ fn that_for_github_allows_namespaces_publishes_red_nights_and_survives_an_evicti
     assert!(calls.starts_with(allow), "{calls}");
     assert!(calls.ends_with("gh cache delete nightly-1\n"), "{calls}");
 
-    // The cache is evicted before the third night.
+    // The cache is evicted before the third job.
     let state = of(true).find(|step| step["with"]["name"] == "nightly-state");
     let state = state.unwrap()["with"]["path"].as_str().unwrap();
     let third = Workplace::new();
@@ -135,7 +135,7 @@ fn that_for_github_allows_namespaces_publishes_red_nights_and_survives_an_evicti
         .current_dir(second.dir.path())
         .status();
     assert!(upload.unwrap().success());
-    night(third.dir.path(), &commands(false), &commands(true));
+    job_run(third.dir.path(), &commands(false), &commands(true));
     let history = |place: &Workplace| {
         fs::read_to_string(place.dir.path().join("runs/suites/nightly/history.jsonl")).unwrap()
     };
@@ -147,13 +147,13 @@ fn that_for_github_allows_namespaces_publishes_red_nights_and_survives_an_evicti
 }
 
 #[test]
-fn that_for_gitlab_keeps_and_publishes_red_nights() {
+fn the_gitlab_workflow_caches_and_publishes_failures() {
     let job = &workflow("## On GitLab")["nightly"];
     let (cache, artifacts) = (&job["cache"], &job["artifacts"]);
     assert!(cache["when"] == "always" && artifacts["when"] == "always");
     let mut published = texts(&artifacts["paths"]);
     published.extend(artifacts["reports"]["junit"].as_str());
-    two_nights(
+    two_jobs(
         &texts(&job["script"]),
         &texts(&job["after_script"]),
         texts(&cache["paths"])[0],

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-/// The program, in a folder of its own.
+/// A temporary working directory in which `shakedown` is run.
 pub struct Workplace {
     pub dir: tempfile::TempDir,
 }
@@ -30,7 +30,7 @@ impl Workplace {
         command
     }
 
-    /// Runs to the end; returns the exit code and what was printed.
+    /// Runs `shakedown` and returns its exit code, standard output and standard error.
     pub fn run(&self, args: &[&str]) -> (i32, String, String) {
         let Output {
             status,
@@ -47,7 +47,7 @@ impl Workplace {
         path
     }
 
-    /// Waits until the history of the newest run has so many bytes.
+    /// Waits until the history of the newest run has at least this many bytes.
     pub fn await_history(&self, bytes: u64) {
         const LIMIT: Duration = Duration::from_secs(60);
         let history = self.dir.path().join("runs/latest/history.jsonl");

@@ -1,4 +1,4 @@
-//! The browser that tests show pages in.
+//! Finds the browser in which tests display pages.
 
 use super::skip;
 use std::os::unix::fs::MetadataExt;
@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// The browser that is installed, with the arguments for showing a page of ours to nobody; `None`, and says so, where
-/// there is none.
+/// Returns the command line of an installed browser in headless mode. If there is none, reports a skipped test and
+/// returns `None`.
 pub fn command_line() -> Option<Vec<&'static str>> {
     let starts = |name: &&&str| {
         let mut version = Command::new(name);
@@ -28,7 +28,7 @@ pub fn command_line() -> Option<Vec<&'static str>> {
         "--disable-sync",
         "--no-first-run",
     ];
-    // Without it, it won't start for root.
+    // The browser refuses to start as root with its sandbox enabled.
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0);
     line.extend(is_root.then_some("--no-sandbox"));
     Some(line)

@@ -18,7 +18,7 @@ use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::Checked;
 use crate::run::upkeep::Upkeep;
-use crate::run::{READY, background, servers};
+use crate::run::{READY_TIMEOUT, background, servers};
 use futures::future::{join_all, try_join_all};
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Recovered, Waited};
@@ -79,7 +79,7 @@ impl Restarts {
     pub async fn pilot(&self, checked: &Checked) -> Result<Speed> {
         let (system, began) = (checked.system.as_ref(), Instant::now());
         self.deploy(system).await?;
-        system.ready(READY).await?;
+        system.ready(READY_TIMEOUT).await?;
         let deploy_s = began.elapsed().as_secs_f64();
         let writes = Writes {
             count: u64::MAX,
@@ -114,7 +114,7 @@ impl Restarts {
         let system = checked.system.as_ref();
         files::remove_folder(&self.path(variant, ""))?;
         self.deploy(system).await?;
-        system.ready(READY).await?;
+        system.ready(READY_TIMEOUT).await?;
         let (memory, disk) = (Cell::new(0), Cell::new(0));
         let sampling = async {
             loop {
@@ -193,7 +193,7 @@ impl Restarts {
             .make_shown(system, &nodes, end, progress)
             .await?
             .map_err(Failure::harness)?;
-        let upkeep = Upkeep::of(system, spec, progress);
+        let upkeep = Upkeep::new(system, spec, progress);
         upkeep.once().await;
         let load = spec.background.clone().unwrap_or_default();
         let writes = Writes {

@@ -1,4 +1,4 @@
-//! `shakedown bench check`: how the time of the checkers grows with the history.
+//! `shakedown bench check`: measures how checking time grows with the length of a history.
 
 use crate::exit::{At as _, Failure, Result, VALID};
 use crate::flags::Output;
@@ -13,26 +13,26 @@ use tabled::builder::Builder;
 
 #[derive(Debug, Args)]
 pub struct BenchCheck {
-    /// Operations of the histories
+    /// History lengths, in operations
     #[arg(long, value_delimiter = ',', default_values_t = [10_000u64, 20_000, 40_000, 80_000, 160_000, 320_000])]
     pub sizes: Vec<u64>,
-    /// Times that each is judged
+    /// Number of times to check each history
     #[arg(long, default_value_t = 3)]
     pub repeats: u32,
-    /// Draw the times into this SVG file
+    /// Plot the times to this SVG file
     #[arg(long, value_name = "SVG")]
     pub plot: Option<PathBuf>,
     #[command(flatten)]
     pub output: Output,
 }
 
-/// Histories of growing length; each has a name.
+/// A named kind of history, which is generated at several lengths.
 type Family = (&'static str, History);
 
-/// One size of a family.
+/// The checking time of a family at one length.
 struct Measured {
     operations: u64,
-    /// The least of all repeats.
+    /// The minimum over all repeats.
     seconds: f64,
 }
 
@@ -98,18 +98,16 @@ pub fn run(args: &BenchCheck) -> Result<u8> {
             name: (*name).to_owned(),
             points: Vec::from_iter(times.iter().map(|time| (time.operations, time.seconds))),
         });
-        let title = "Time to judge a history, by operations; thin: n log n from the first point";
-        let picture = growth("check-growth", title, &Vec::from_iter(curves))
-            .ok_or_else(|| Failure::usage("--sizes: nothing to draw"))?;
-        std::fs::write(path, picture.document()).usage_at(path)?;
+        let title =
+            "Checking time by number of operations; thin lines: n log n from the first point";
+        let chart = growth("check-growth", title, &Vec::from_iter(curves))
+            .ok_or_else(|| Failure::usage("--sizes: nothing to plot"))?;
+        std::fs::write(path, chart.document()).usage_at(path)?;
     }
     let document = document(&measured, args.repeats);
     args.output.print(&document, || {
         let (table, cores) = (table(&measured), crate::commands::cores());
-        println!(
-            "{table}\nn {} each, the least counts; {cores} cores",
-            args.repeats
-        );
+        println!("{table}\nfastest of {} each; {cores} cores", args.repeats);
     })?;
     Ok(VALID)
 }
@@ -138,7 +136,7 @@ fn measure(
         time: Duration::from_secs(300),
         memory: 4 << 30,
     };
-    let mut least = f64::INFINITY;
+    let mut fastest = f64::INFINITY;
     for _ in 0..repeats {
         let began = Instant::now();
         for checker in &checkers {
@@ -149,11 +147,11 @@ fn measure(
                 )));
             }
         }
-        least = least.min(began.elapsed().as_secs_f64());
+        fastest = fastest.min(began.elapsed().as_secs_f64());
     }
     Ok(Measured {
         operations,
-        seconds: least,
+        seconds: fastest,
     })
 }
 
@@ -170,7 +168,7 @@ fn table(measured: &[(Family, Vec<Measured>)]) -> String {
             ]);
         }
     }
-    super::aligned(rows, 1)
+    super::render_table(rows, 1)
 }
 
 fn document(measured: &[(Family, Vec<Measured>)], repeats: u32) -> serde_json::Value {

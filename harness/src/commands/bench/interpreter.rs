@@ -1,4 +1,5 @@
-//! `shakedown bench` alone: the interpreter with clients that answer at once, recorded to disk like any run.
+//! `shakedown bench` without a subcommand: measures the interpreter's throughput with clients that respond at once. The
+//! history is written to disk as in any run.
 
 use crate::exit::{Failure, Result, VALID};
 use crate::flags::Output;
@@ -46,7 +47,7 @@ pub fn run(args: &BenchInterpreter) -> Result<u8> {
     Ok(VALID)
 }
 
-/// Operations, how long they took, and the bytes of their history.
+/// Returns the number of completed operations, the elapsed time, and the size of the history in bytes.
 async fn measure(args: &BenchInterpreter) -> Result<(u64, Duration, u64)> {
     let system = systems::Null::new();
     let mut clients = Vec::new();
@@ -59,7 +60,7 @@ async fn measure(args: &BenchInterpreter) -> Result<(u64, Duration, u64)> {
         workload: "register".into(),
         model: workload.model().to_owned(),
     };
-    // The history loses its name at once, and is gone with this process, however that ends.
+    // The file is unlinked at once, so it disappears however this process exits.
     let file = tempfile::NamedTempFile::new()?;
     let mut recorder = Recorder::create(file.path(), header)?;
     let history = file.into_file();

@@ -1,4 +1,4 @@
-//! `shakedown bench`: what the harness itself can do on this machine.
+//! `shakedown bench`: benchmarks of the harness itself.
 
 mod check;
 mod interpreter;
@@ -24,9 +24,9 @@ pub struct Bench {
 
 #[derive(Debug, Subcommand)]
 pub enum BenchPart {
-    /// How the time of the checkers grows with the length of a history, as a table and a plot
+    /// Measure how checking time grows with the length of a history
     Check(BenchCheck),
-    /// What it costs to find a violation, beside the same history without it
+    /// Compare the cost of checking a history with and without a violation
     Planted(BenchPlanted),
 }
 
@@ -38,10 +38,10 @@ pub fn run(args: &Bench) -> Result<u8> {
     }
 }
 
-/// A table whose columns are figures from this one on.
-fn aligned(rows: Builder, figures: usize) -> String {
+/// Renders a table, right-aligning the columns from index `first_numeric` on.
+fn render_table(rows: Builder, first_numeric: usize) -> String {
     let mut table = rows.build();
     table.with(Style::blank());
-    table.modify(Columns::new(figures..), Alignment::right());
+    table.modify(Columns::new(first_numeric..), Alignment::right());
     table.to_string()
 }

@@ -1,4 +1,5 @@
-//! `shakedown evidence`: one archive of an invalid run or of an exploration's findings, for people who don't have this program.
+//! `shakedown evidence`: packs an invalid run or an exploration's findings into an archive that is usable without
+//! shakedown.
 
 mod readme;
 mod replay;
@@ -29,10 +30,10 @@ pub struct Evidence {
     pub output: Output,
 }
 
-/// A run, as its folder has it.
+/// An invalid run, loaded from its directory.
 struct Case {
     folder: PathBuf,
-    /// Those that go into the archive, below the folder.
+    /// The files to archive, relative to the run directory.
     files: Vec<PathBuf>,
     stored: Stored,
     results: Results,
@@ -92,13 +93,14 @@ impl Case {
         process.0 as usize % self.stored.spec.clients.max(1)
     }
 
-    /// The server that a process was connected to.
+    /// Returns the server that a process was connected to.
     fn node(&self, process: ProcessId) -> &str {
         self.stored.run.asked(process.0).unwrap_or("a server")
     }
 }
 
-/// All files but those in the servers' own folders, where their data are. Links may lead anywhere, and are left out.
+/// Lists all files except those in the servers' data directories. Symbolic links may point anywhere, so they are
+/// skipped.
 fn list(run: &Path, below: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in run.join(below).read_dir()? {
         let entry = entry?;
@@ -122,7 +124,7 @@ fn finding_of(run: &Path) -> Option<MergedFinding> {
 
 type Archive = tar::Builder<GzEncoder<Vec<u8>>>;
 
-/// Adds a text with the owner, mode and time of the file `like`.
+/// Adds a text file with the owner, mode and modification time of the file `like`.
 fn add_text(archive: &mut Archive, path: &Path, text: &str, like: &Path) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
     header.set_metadata(&like.metadata()?);
@@ -202,17 +204,17 @@ pub fn run(args: &Evidence) -> Result<u8> {
         .clone()
         .unwrap_or_else(|| format!("{name}.tar.gz").into());
     std::fs::write(&out, &archive).usage_at(&out)?;
-    let said = serde_json::json!({"archive": out.display().to_string(), "bytes": archive.len(), "replay": no_replay.is_none()});
-    args.output.print(&said, || {
-        super::say(format_args!(
-            "{}: begin with {name}/README.md",
+    let result = serde_json::json!({"archive": out.display().to_string(), "bytes": archive.len(), "replay": no_replay.is_none()});
+    args.output.print(&result, || {
+        super::print_escaped(format_args!(
+            "{}: start with {name}/README.md",
             out.display()
         ));
         if let Some(why) = &no_replay {
-            super::say(format_args!("It has no replay.py: {why}."));
+            super::print_escaped(format_args!("It has no replay.py: {why}."));
         }
         println!(
-            "It holds the servers' logs and configuration: look for secrets before you send it."
+            "It contains the servers' logs and configuration: check them for secrets before you send it."
         );
     })?;
     Ok(VALID)

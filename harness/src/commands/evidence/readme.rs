@@ -1,4 +1,4 @@
-//! What the archive says in words: the violation as steps, and all that is needed to see it again.
+//! Writes the archive's README: the violation as a sequence of steps, and how to reproduce it.
 
 use super::Case;
 use crate::campaigns::shrink::kept;
@@ -17,27 +17,27 @@ use std::io::{BufRead, BufReader};
 use systems::described::by_hand::Sent;
 use systems::described::description::Settings;
 
-/// Requests before and after each of those that prove the violation.
-const AROUND: usize = 50;
+/// Number of requests to list before and after each request that proves the violation.
+const CONTEXT_REQUESTS: usize = 50;
 const CRASH_LINES: usize = 20;
-/// In one block of the page, which cuts long ones short.
-const STEPS_TOGETHER: usize = 8;
+/// Maximum number of steps in one block, because long blocks are truncated when rendered.
+const MAX_STEPS_PER_BLOCK: usize = 8;
 
 fn seconds(time: u64) -> String {
     format!("{:.4} s", time as f64 / 1e9)
 }
 
 fn request(case: &Case, operation: &Operation<'_>) -> String {
-    let (asked, op) = (operation.invocation, operation.op());
-    let node = case.node(asked.process);
+    let (invoked_event, op) = (operation.invocation, operation.op());
+    let node = case.node(invoked_event.process);
     let end = match operation
         .completion
         .map(|end| (&end.phase, seconds(end.time)))
     {
-        Some((Phase::Ok(_), time)) => format!("{node} answered at {time}"),
+        Some((Phase::Ok(_), time)) => format!("{node} responded at {time}"),
         Some((Phase::Fail(why), time)) => format!("failed at {time}: {why}"),
         Some((Phase::Info(why), _)) => format!("outcome unknown: {why}"),
-        _ => "no answer".to_owned(),
+        _ => "no response".to_owned(),
     };
     let command = case.description.and_then(|description| {
         Sent {
@@ -53,19 +53,19 @@ fn request(case: &Case, operation: &Operation<'_>) -> String {
         .key()
         .map(|key| format!(", key {key}"))
         .unwrap_or_default();
-    let said = format!(
+    let comment = format!(
         "# {}: process {} to {node}{key}: {}; {end}",
-        seconds(asked.time),
-        asked.process,
+        seconds(invoked_event.time),
+        invoked_event.process,
         words::label(operation)
     );
-    said.replace(['\n', '\r'], " ")
+    comment.replace(['\n', '\r'], " ")
         + &command
             .map(|command| format!("\n{command}"))
             .unwrap_or_default()
 }
 
-/// These requests and the faults until the last of them has ended, in the order of time.
+/// Formats these requests in time order, together with the faults up to the end of the last request.
 fn steps<'h>(
     case: &Case,
     operations: impl Iterator<Item = &'h Operation<'h>> + Clone,
@@ -103,7 +103,7 @@ fn steps<'h>(
     steps.map(|(_, step)| step).collect()
 }
 
-/// The first crash in each log.
+/// Returns the first crash in each log.
 fn crashes(case: &Case) -> Vec<Block> {
     let logs = case.files.iter().filter(|file| {
         file.starts_with("nodes")
@@ -128,19 +128,19 @@ fn crashes(case: &Case) -> Vec<Block> {
     crashes.flatten().collect()
 }
 
-/// Among the runs of the same test in its night, if it is of a suite.
-fn in_its_night(case: &Case) -> Option<String> {
-    let night = case
+/// If the run is part of a suite run, returns a sentence on how often its test failed the same check there.
+fn suite_failure_rate(case: &Case) -> Option<String> {
+    let suite_run = case
         .folder
         .ancestors()
         .nth(2)
         .filter(|folder| Night::is_one(folder))?;
-    let mut runs = Night::at(night).lines().ok()?;
+    let mut runs = Night::at(suite_run).lines().ok()?;
     runs.retain(|run| run.test == case.stored.run.name);
     let checks = super::invalid_checks(&case.results);
     let mut failed = 0;
     for run in runs.iter().filter(|run| !run.run.is_empty()) {
-        let results = Folder::open(&night.join(&run.run))
+        let results = Folder::open(&suite_run.join(&run.run))
             .ok()?
             .read_results()
             .ok()?;
@@ -152,29 +152,29 @@ fn in_its_night(case: &Case) -> Option<String> {
     ))
 }
 
-fn again(case: &Case, no_replay: Option<&str>) -> Section {
+fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
     let shrunk = kept::smallest(&case.folder).map(|smallest| {
         format!(
             "The smaller test run/shrink/smallest.yaml ({}) failed in {} of {} runs.",
             smallest.to, smallest.failed, smallest.runs
         )
     });
-    let mut often = Vec::from_iter(in_its_night(case).into_iter().chain(shrunk));
+    let mut frequency = Vec::from_iter(suite_failure_rate(case).into_iter().chain(shrunk));
     if case
         .finding
         .as_ref()
         .is_some_and(|merged| merged.finding.is_reproduced)
     {
-        often.push("The attempts above show which variants of these faults failed.".into());
+        frequency.push("The attempts above show which variants of these faults failed.".into());
     }
-    if often.is_empty() {
-        often.push("This is one run; how often the test fails was not measured.".into());
+    if frequency.is_empty() {
+        frequency.push("This is one run; how often the test fails was not measured.".into());
     }
-    let section = Section::new("again", "See it again").say(&*often.join(" "));
+    let section = Section::new("again", "How to reproduce").say(&*frequency.join(" "));
     let section = match no_replay {
         Some(why) => section.say(&*format!("There is no replay script for this run: {why}.")),
         None => section
-            .say("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, repeats the faults of this run under load, and says in how many tries it saw a violation.")
+            .say("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, repeats the faults of this run under load, and reports how many tries showed a violation.")
             .say(Block::Command("without shakedown", "python3 replay.py --tries 5".into())),
     };
     section
@@ -224,7 +224,7 @@ pub fn index(summary: &Summary) -> String {
     .markdown()
 }
 
-fn tested(case: &Case) -> Section {
+fn tested_section(case: &Case) -> Section {
     let (run, spec) = (&case.stored.run, &case.stored.spec);
     let mut facts = Facts::default()
         .with(
@@ -254,7 +254,7 @@ fn tested(case: &Case) -> Section {
         .files
         .iter()
         .map(|file| (&*file.path, &file.sha256));
-    // The program may have taken the place of an installed one.
+    // `--binary` may have replaced an installed program of the same name.
     for (path, hash) in program.chain(files).unique_by(|(path, _)| path.file_name()) {
         facts = facts.with(format!("sha256 of {}", path.display()), code(hash));
     }
@@ -264,11 +264,11 @@ fn tested(case: &Case) -> Section {
         .map(|(name, value)| code(format!("{name}={value}")));
     Section::new("tested", "What was tested")
         .say(facts)
-        .say("The configuration files and logs of each server are in run/nodes/. A store in a description was started as run/system.yaml says. Its settings:")
+        .say("The configuration files and logs of each server are in run/nodes/. A described store was started as specified in run/system.yaml, with these settings:")
         .say(Block::List(settings.collect()))
 }
 
-/// `README.md` and `around.txt`.
+/// Returns the names and contents of `README.md` and `around.txt`.
 pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, String); 2]> {
     let operations = case.history.operations().usage_at(&case.folder)?;
     let mut violation = Section::new("violation", "What happened");
@@ -297,8 +297,8 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
             around.extend(
                 on_key
                     .into_iter()
-                    .take(at + AROUND)
-                    .skip(at.saturating_sub(AROUND)),
+                    .take(at + CONTEXT_REQUESTS)
+                    .skip(at.saturating_sub(CONTEXT_REQUESTS)),
             );
         }
         let steps = steps(case, core);
@@ -306,20 +306,20 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
             .say(strong(check) + format!(": {}", verdict.reason))
             .say_all(
                 steps
-                    .chunks(STEPS_TOGETHER)
+                    .chunks(MAX_STEPS_PER_BLOCK)
                     .map(|steps| Block::Verbatim(steps.join("\n"))),
             );
     }
     let mut readme = Document {
         heading: format!("A violation in a test of {}", case.stored.run.system).into(),
         said: vec![Text::from(
-            "A process is one client, with one request at a time, sent to the server named. Times are of one clock. Below are the requests that contradict each other; around.txt has their neighbours, run/history.jsonl all requests with their whole answers, and run/report.html pictures.",
+            "A process is one client, with one request at a time, sent to the server named. All times come from one clock. The requests below contradict each other. around.txt lists the requests around them, run/history.jsonl has all requests and responses, and run/report.html has plots.",
         )],
         sections: vec![
             violation,
             Section::new("crashes", "Crashes").say_all(crashes(case)),
-            again(case, no_replay),
-            tested(case),
+            reproduction_section(case, no_replay),
+            tested_section(case),
         ],
         ..Document::default()
     };

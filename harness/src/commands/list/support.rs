@@ -1,4 +1,4 @@
-//! Which of the shipped stores supports which fault, as a run would decide it.
+//! Determines which faults each shipped store supports, by the same rules as a run.
 
 use nemesis::{Kind, Surroundings};
 use std::sync::Arc;
@@ -49,7 +49,7 @@ pub(super) fn by_system() -> Vec<(&'static str, Vec<Kind>)> {
     .collect()
 }
 
-/// Returns the same as a table in Markdown, whose columns are aligned.
+/// Renders [`by_system`] as a Markdown table with aligned columns.
 pub(super) fn table() -> String {
     let mut table = tabled::builder::Builder::default();
     table.push_record(std::iter::once("system").chain(FAULTS.map(Kind::name)));
@@ -66,7 +66,7 @@ pub(super) fn table() -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_table_in_the_docs_is_that_of_the_descriptions() {
+    fn the_table_in_the_docs_matches_the_descriptions() {
         assert_eq!(
             super::by_system().len(),
             1 + systems::described::shipped::all().len()

@@ -1,4 +1,4 @@
-//! `shakedown system`: for those who describe a store of their own.
+//! `shakedown system`: tools for writing the description of a store.
 
 mod compose;
 mod scratch;
@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use std::io::Write;
 use std::path::PathBuf;
 
-/// The description to begin with.
+/// The template that `system new` writes.
 const START: &str = include_str!("start.yaml");
 
 #[derive(Debug, Args)]
@@ -21,24 +21,24 @@ pub struct System {
 
 #[derive(Debug, Subcommand)]
 pub enum SystemAction {
-    /// Start a cluster, perform each operation once, and show request, answer and what they are taken for
+    /// Start a cluster, perform each operation once, and show each request, its response and the outcome
     Try(Try),
-    /// Write a commented description to begin with
+    /// Write a commented template for a new description
     New(New),
-    /// Print a schema of descriptions, for editors
+    /// Print the JSON schema of descriptions, for editors
     Schema,
 }
 
 #[derive(Debug, Args)]
 pub struct Try {
-    /// A description, or the name of a system
+    /// A description file, or the name of a system
     pub system: String,
     #[arg(long, default_value_t = 3)]
     pub nodes: usize,
     /// A setting of the system; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
-    /// Program of the system, instead of the one that its description names
+    /// Server program, instead of the one in the description
     #[arg(long, value_name = "PATH")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
@@ -47,13 +47,13 @@ pub struct Try {
 
 #[derive(Debug, Args)]
 pub struct New {
-    /// Where to write it; an existing file is left alone
+    /// Output file, which must not exist yet
     #[arg(default_value = "mystore.yaml")]
     pub file: PathBuf,
     /// Describe the cluster of this Compose file
     #[arg(long, value_name = "FILE")]
     pub compose: Option<PathBuf>,
-    /// Its services that are the servers [default: those with the most frequent image]
+    /// The Compose services that are the servers [default: those with the most frequent image]
     #[arg(
         long,
         value_name = "NAMES",
@@ -88,15 +88,15 @@ fn new(args: &New) -> Result<u8> {
         let names = (1..)
             .zip(&draft.servers)
             .map(|(number, name)| format!("{name} is n{number}"));
-        super::say(format_args!("{}", Vec::from_iter(names).join(", ")));
+        super::print_escaped(format_args!("{}", Vec::from_iter(names).join(", ")));
         for note in draft.notes {
-            super::say(format_args!("to check: {note}"));
+            super::print_escaped(format_args!("to check: {note}"));
         }
         nodes = format!(" --nodes {}", draft.servers.len());
     }
     let file = args.file.display();
-    super::say(format_args!(
-        "{file} is written; next: shakedown system try {file}{nodes}"
+    super::print_escaped(format_args!(
+        "wrote {file}; next: shakedown system try {file}{nodes}"
     ));
     Ok(VALID)
 }
@@ -105,7 +105,7 @@ fn new(args: &New) -> Result<u8> {
 mod tests {
     use systems::described::Description;
 
-    /// What the parser itself calls allowed where a field is unknown.
+    /// Returns the fields that the parser lists as allowed when it rejects an unknown one.
     fn known(text: &str) -> Vec<String> {
         let error = Description::parse(text, "test.yaml")
             .unwrap_err()
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_description_to_begin_with_can_be_read() {
+    fn the_template_parses() {
         let text = include_str!("start.yaml");
         assert_eq!(
             Description::parse(text, "start.yaml").unwrap().system,

@@ -1,4 +1,5 @@
-//! The folder of the servers of `system try`. That of a try that went wrong stays until the next one, for its logs.
+//! The temporary directory for the servers of `system try`. After a failure it is kept for its logs until the next
+//! `system try`.
 
 use crate::exit::Result;
 use results::hold::Hold;
@@ -7,17 +8,17 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 const PREFIX: &str = "shakedown-try-";
-/// Tells such a folder from any other of a like name.
-const MARK: &str = ".removed-by-the-next-try";
+/// Marker file that distinguishes these directories from others with a similar name.
+const MARKER_FILE: &str = ".removed-by-the-next-try";
 
-/// Removed when it is dropped.
+/// A temporary directory that is removed on drop.
 pub struct Scratch {
-    folder: TempDir,
+    directory: TempDir,
     _hold: Option<Hold>,
 }
 
 impl Scratch {
-    /// Removes those of earlier tries that have ended.
+    /// Creates the directory, and removes those left by earlier invocations that have exited.
     pub fn new() -> Result<Self> {
         for entry in fs::read_dir(std::env::temp_dir())
             .into_iter()
@@ -26,24 +27,24 @@ impl Scratch {
         {
             let path = entry.path();
             if entry.file_name().to_string_lossy().starts_with(PREFIX)
-                && path.join(MARK).exists()
+                && path.join(MARKER_FILE).exists()
                 && let Ok(Some(_hold)) = Hold::take(&path)
             {
-                // It may be another user's.
+                // The directory may belong to another user.
                 let _ = fs::remove_dir_all(&path);
             }
         }
-        let folder = TempDir::with_prefix(PREFIX)?;
-        let _hold = Hold::take(folder.path())?;
-        fs::write(folder.path().join(MARK), "")?;
-        Ok(Self { folder, _hold })
+        let directory = TempDir::with_prefix(PREFIX)?;
+        let _hold = Hold::take(directory.path())?;
+        fs::write(directory.path().join(MARKER_FILE), "")?;
+        Ok(Self { directory, _hold })
     }
 
     pub fn path(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     pub fn keep(self) -> PathBuf {
-        self.folder.keep()
+        self.directory.keep()
     }
 }

@@ -1,10 +1,10 @@
-//! `shakedown system try`: whether a system is described as it is, before any run.
+//! `shakedown system try`: validates a description against the real store before any test is run.
 //!
-//! Each operation is performed once and held against the reference store. Then the same is asked of a server that has
-//! lost its majority, all are started again, and what was written must still be there.
+//! Each operation is performed once and compared with the reference store. Then a write and a read are sent to a server
+//! that has lost its majority. Finally all servers are restarted, and the written data must still be there.
 
 use super::{Try, scratch::Scratch};
-use crate::commands::say;
+use crate::commands::print_escaped;
 use crate::exit::{Failure, INVALID, Result, VALID};
 use crate::run::{servers, session};
 use crate::spec::Spec;
@@ -21,21 +21,21 @@ use testbed::{Environment, NodeId};
 use tokio::signal::unix::{SignalKind, signal};
 use workloads::keys;
 
-const READY: Duration = Duration::from_secs(60);
-/// Of an operation.
-const DEADLINE: Duration = Duration::from_secs(2);
-/// For what was written to reach all servers.
-const HEARD: Duration = Duration::from_secs(2);
-/// Between two looks for a server that serves.
-const PAUSE: Duration = Duration::from_millis(100);
-const GONE: Duration = Duration::from_secs(5);
-/// Behind all keys that workloads begin with.
-const OFFSET: i64 = 1 << 39;
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Minimum timeout of an operation.
+const MIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time allowed for a write to reach all servers.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between two attempts to read.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Offset that puts the keys beyond those that workloads start with.
+const KEY_OFFSET: i64 = 1 << 39;
 
-/// For a helper that can't run to show that.
-const HELPERS_FAIL: Duration = Duration::from_secs(4);
+/// Time to wait for a broken helper process to fail.
+const HELPER_FAILURE_WAIT: Duration = Duration::from_secs(4);
 
-/// The exit code.
+/// Tries the description and returns the exit code.
 pub fn run(args: &Try) -> Result<u8> {
     let mut spec = Spec {
         system: args.system.clone(),
@@ -49,11 +49,11 @@ pub fn run(args: &Try) -> Result<u8> {
     let system = systems::by_name(&args.system, options).map_err(Failure::usage)?;
     servers::of(system.as_ref())?;
     if !(1..=9).contains(&args.nodes) {
-        return Err(Failure::usage("--nodes: 1 to 9 are possible"));
+        return Err(Failure::usage("--nodes: must be from 1 to 9"));
     }
     let described = systems::registry::described(&args.system)?;
     let has_helpers = described.is_some_and(|described| !described.server.helpers.is_empty());
-    // Images expect a network of their own: they listen on all addresses.
+    // Containers listen on all addresses, so each needs its own network.
     let environment = match described.and_then(|described| described.image_name()) {
         Some(_) => testbed::doctor::choose(Default::default())?.name,
         None => "loopback".into(),
@@ -67,18 +67,18 @@ pub fn run(args: &Try) -> Result<u8> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let mut hangup = signal(SignalKind::hangup())?;
-        let folder = Scratch::new()?;
+        let directory = Scratch::new()?;
         let mut ops = script();
         ops.retain(|op| system.supports(op));
         let mut trial = Trial {
             system,
-            environment: testbed::open(&environment, args.nodes, folder.path()).await?,
+            environment: testbed::open(&environment, args.nodes, directory.path()).await?,
             ops,
             store: Store::default(),
             report: Report {
                 json: args.output.json,
                 lines: Vec::new(),
-                fine: true,
+                passed: true,
             },
         };
         let tried = tokio::select! {
@@ -92,35 +92,35 @@ pub fn run(args: &Try) -> Result<u8> {
             Ok(tried) => tried,
             Err(code) => return Ok(ended.map(|()| code)?),
         };
-        if tried.is_err() || !trial.report.fine {
+        if tried.is_err() || !trial.report.passed {
             let kept = format!(
                 "logs and data are in {} until the next try",
-                folder.keep().display()
+                directory.keep().display()
             );
-            trial.report.say("logs", &kept);
+            trial.report.step("logs", &kept);
         }
         tried?;
         ended?;
         let mut report = trial.report;
-        report.say(
+        report.step(
             "end",
             "all servers are stopped, and nothing is left running",
         );
         args.output.print(&report.lines, || {
-            if report.fine {
-                println!("\nAll is as it should be.");
+            if report.passed {
+                println!("\nAll checks passed.");
             }
         })?;
-        Ok(if report.fine { VALID } else { INVALID })
+        Ok(if report.passed { VALID } else { INVALID })
     })
 }
 
-/// A system on its nodes, with what is asked of it.
+/// A deployed system and the operations to try on it.
 struct Trial {
     system: Arc<dyn System>,
     environment: Arc<dyn Environment>,
     ops: Vec<Op>,
-    /// What was done is done to this one as well: it knows the right answers.
+    /// The reference store. It receives the same operations and gives the expected results.
     store: Store,
     report: Report,
 }
@@ -128,7 +128,7 @@ struct Trial {
 impl Trial {
     async fn attempt(&mut self, has_helpers: bool) -> Result<()> {
         for (name, version) in self.system.versions() {
-            self.report.say("version", &format!("{name}: {version}"));
+            self.report.step("version", &format!("{name}: {version}"));
         }
         let began = Instant::now();
         self.system.setup(self.environment.clone()).await?;
@@ -136,21 +136,21 @@ impl Trial {
         let took = began.elapsed().as_secs_f64();
         let leader = self.leader().await;
         let count = self.environment.nodes().len();
-        let leads = match &leader {
-            Some(id) => format!("{id} leads"),
-            None => "nobody says that it leads".into(),
+        let leadership = match &leader {
+            Some(id) => format!("{id} is the leader"),
+            None => "no server reports being the leader".into(),
         };
-        let ready = format!("{count} servers, ready after {took:.1} s; {leads}");
-        self.report.say("ready", &ready);
+        let ready = format!("{count} servers, ready after {took:.1} s; {leadership}");
+        self.report.step("ready", &ready);
         if has_helpers {
-            tokio::time::sleep(HELPERS_FAIL).await;
+            tokio::time::sleep(HELPER_FAILURE_WAIT).await;
         }
         for failure in self.system.failed_helpers().into_values() {
-            self.report.fine = false;
-            self.report.say("helpers", &format!("WRONG: {failure}"));
+            self.report.passed = false;
+            self.report.step("helpers", &format!("WRONG: {failure}"));
         }
 
-        let node = self.serving(leader).await?;
+        let node = self.choose_server(leader).await?;
         let mut client = self.system.connect(&node).await?;
         for op in self.ops.clone() {
             let expected = self.store.apply(&op);
@@ -158,15 +158,15 @@ impl Trial {
             let wrong = compare(&op, &outcome, &expected);
             self.report.operation(&op, &outcome, &lines, wrong);
         }
-        self.others(&node).await?;
+        self.read_from_others(&node).await?;
         if count > 1 {
-            self.minority(&node, client.as_mut()).await?;
+            self.try_without_majority(&node, client.as_mut()).await?;
         }
-        self.again().await
+        self.restart_and_read().await
     }
 
-    /// What the other servers say of what was written last: they may refuse to, and must not make something up.
-    async fn others(&mut self, asked: &NodeId) -> Result<()> {
+    /// Reads the last write from the other servers. They may refuse the read, but must not return a wrong value.
+    async fn read_from_others(&mut self, asked: &NodeId) -> Result<()> {
         let mut ops = self.ops.iter();
         let Some(read) = ops.find(|op| matches!(op, Op::Read { .. })) else {
             return Ok(());
@@ -176,10 +176,10 @@ impl Trial {
             if node.id() == asked {
                 continue;
             }
-            let the_same = format!("the same from {}:", node.id());
-            self.report.say("others", &the_same);
+            let the_same = format!("the same read from {}:", node.id());
+            self.report.step("others", &the_same);
             let mut client = self.system.connect(node.id()).await?;
-            // Replicas may hear of it a little later.
+            // Replicas may receive the write a little later.
             let began = Instant::now();
             let (outcome, lines, wrong) = loop {
                 let (outcome, lines) = client.trace(read, self.deadline()).await;
@@ -187,37 +187,36 @@ impl Trial {
                     Outcome::Ok(_) => compare(read, &outcome, &expected),
                     _ => None,
                 };
-                if wrong.is_none() || began.elapsed() >= HEARD {
+                if wrong.is_none() || began.elapsed() >= REPLICATION_TIMEOUT {
                     break (outcome, lines, wrong);
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             };
             self.report.operation(read, &outcome, &lines, wrong);
         }
         Ok(())
     }
 
-    /// The leader, or a server that answers a read, where none says that it leads: others may refuse. The first one if there
-    /// is none.
-    async fn serving(&self, leader: Option<NodeId>) -> Result<NodeId> {
+    /// Chooses the server to send requests to: the leader, else one that serves a read, else the first.
+    async fn choose_server(&self, leader: Option<NodeId>) -> Result<NodeId> {
         if let Some(leader) = leader {
             return Ok(leader);
         }
         let began = Instant::now();
-        let mut told = false;
+        let mut has_warned = false;
         if let Some(read) = self.ops.iter().find(|op| op.is_read_only()) {
-            while began.elapsed() < self.patience() {
+            while began.elapsed() < self.ready_timeout() {
                 for node in self.environment.nodes() {
                     let mut client = self.system.connect(node.id()).await?;
                     match client.invoke(read, self.deadline()).await {
                         Outcome::Ok(_) => return Ok(node.id().clone()),
                         Outcome::Fail(why) | Outcome::Info(why)
-                            if !told && began.elapsed() > HEARD =>
+                            if !has_warned && began.elapsed() > REPLICATION_TIMEOUT =>
                         {
-                            told = true;
+                            has_warned = true;
                             eprintln!(
                                 "waiting up to {:?} for a read to succeed: {}: {}",
-                                self.patience(),
+                                self.ready_timeout(),
                                 node.id(),
                                 text::shown::lines(&why.to_string())
                             );
@@ -225,21 +224,21 @@ impl Trial {
                         _ => {}
                     }
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
         Ok(self.environment.nodes()[0].id().clone())
     }
 
     fn deadline(&self) -> Duration {
-        DEADLINE.max(4 * self.system.late_after())
+        MIN_TIMEOUT.max(4 * self.system.late_after())
     }
 
-    fn patience(&self) -> Duration {
-        servers::answer_within(self.system.as_ref()).max(READY)
+    fn ready_timeout(&self) -> Duration {
+        servers::answer_within(self.system.as_ref()).max(READY_TIMEOUT)
     }
 
-    /// Starts the servers that don't run, and waits for the cluster.
+    /// Starts the servers that are not running, and waits until the cluster is ready.
     async fn start_missing(&self) -> Result<()> {
         let servers = servers::of(self.system.as_ref())?;
         for node in self.environment.nodes() {
@@ -247,7 +246,12 @@ impl Trial {
                 servers.start(node.id()).await?;
             }
         }
-        Ok(servers::wait_ready(self.system.as_ref(), READY, |why| eprintln!("{why}")).await?)
+        Ok(
+            servers::wait_ready(self.system.as_ref(), READY_TIMEOUT, |why| {
+                eprintln!("{why}")
+            })
+            .await?,
+        )
     }
 
     async fn leader(&self) -> Option<NodeId> {
@@ -264,71 +268,72 @@ impl Trial {
         newest.map(|(_, id)| id)
     }
 
-    /// Kills servers and sees that they are gone.
+    /// Kills all servers except `but`, and waits until they have exited.
     async fn kill(&self, but: Option<&NodeId>) -> Result<()> {
         for node in self.environment.nodes() {
             if Some(node.id()) != but {
-                servers::kill(self.system.as_ref(), node.as_ref(), GONE).await?;
+                servers::kill(self.system.as_ref(), node.as_ref(), KILL_TIMEOUT).await?;
             }
         }
         Ok(())
     }
 
-    /// Shows what the same operations are taken for when one server is left.
-    async fn minority(&mut self, node: &NodeId, client: &mut dyn Client) -> Result<()> {
+    /// Shows the outcomes of a write and a read when only one server is left.
+    async fn try_without_majority(&mut self, node: &NodeId, client: &mut dyn Client) -> Result<()> {
         self.kill(Some(node)).await?;
         let alone = format!("all servers but {node} are killed; without a majority:");
-        self.report.say("alone", &alone);
+        self.report.step("alone", &alone);
         let write = self.ops.iter().find(|op| !op.is_read_only());
         let read = self.ops.iter().find(|op| op.is_read_only());
         for op in write.into_iter().chain(read) {
-            let op = elsewhere(op);
+            let op = on_unused_key(op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
             self.report.operation(&op, &outcome, &lines, None);
         }
         Ok(())
     }
 
-    /// Kills all and starts them again: what was read last must be read once more.
-    async fn again(&mut self) -> Result<()> {
+    /// Kills and restarts all servers, and checks that the reads still return the last values.
+    async fn restart_and_read(&mut self) -> Result<()> {
         self.kill(None).await?;
         let began = Instant::now();
         self.start_missing().await?;
         let took = began.elapsed().as_secs_f64();
         let started = format!("all servers were killed and started again, ready after {took:.1} s");
-        self.report.say("again", &started);
-        let node = self.serving(self.leader().await).await?;
+        self.report.step("again", &started);
+        let node = self.choose_server(self.leader().await).await?;
         let mut client = self.system.connect(&node).await?;
         let mut reads = self.ops.clone();
         reads.retain(Op::is_read_only);
         if let Some(read) = reads.first() {
-            // Some say that they are ready long before they are.
+            // Some stores report readiness long before they can serve.
             let began = Instant::now();
             while !matches!(client.invoke(read, self.deadline()).await, Outcome::Ok(_))
-                && began.elapsed() < self.patience()
+                && began.elapsed() < self.ready_timeout()
             {
                 client.disconnect();
             }
             let took = began.elapsed().as_secs_f64();
-            let served = match began.elapsed() < self.patience() {
-                true => format!("the first read succeeded {took:.1} s after that"),
-                false => format!("no read succeeded in the {took:.0} s after that"),
+            let served = if began.elapsed() < self.ready_timeout() {
+                format!("the first read succeeded {took:.1} s after that")
+            } else {
+                format!("no read succeeded in the {took:.0} s after that")
             };
-            self.report.say("again", &served);
+            self.report.step("again", &served);
         }
         for op in reads.iter().rev().unique() {
             let expected = self.store.apply(op);
             let (outcome, lines) = client.trace(op, self.deadline()).await;
             let wrong = compare(op, &outcome, &expected);
-            let wrong = wrong.map(|wrong| format!("{wrong}: the restart has lost it"));
+            let wrong = wrong.map(|wrong| format!("{wrong}: the restart lost the data"));
             self.report.operation(op, &outcome, &lines, wrong);
         }
         Ok(())
     }
 }
 
-/// The same operation on a key that nothing else uses.
-fn elsewhere(op: &Op) -> Op {
+/// Returns the same operation on a key that nothing else uses.
+fn on_unused_key(op: &Op) -> Op {
     let mut op = op.clone();
     match &mut op {
         Op::Write { key, .. }
@@ -345,9 +350,9 @@ fn elsewhere(op: &Op) -> Op {
     op
 }
 
-/// One of each operation, after something that makes its answer tell right from wrong.
+/// Returns one of each operation, in an order that lets its result show whether it works.
 fn script() -> Vec<Op> {
-    let key = |first: i64| Key::Int(first + OFFSET);
+    let key = |first: i64| Key::Int(first + KEY_OFFSET);
     let (register, counter, ids) = (
         || key(keys::REGISTER),
         || key(keys::COUNTER),
@@ -426,7 +431,7 @@ fn script() -> Vec<Op> {
     ]
 }
 
-/// What is wrong with an outcome, if anything is.
+/// Returns a description of the mismatch if an outcome is not the expected one.
 fn compare(
     op: &Op,
     outcome: &Outcome,
@@ -434,12 +439,12 @@ fn compare(
 ) -> Option<String> {
     match (outcome, expected) {
         (Outcome::Info(_), _) => {
-            Some("it is unknown whether it happened, though nothing was broken".into())
+            Some("the outcome is unknown although no fault was injected".into())
         }
         (Outcome::Fail(_), Err(_)) => None,
-        (Outcome::Fail(_), Ok(_)) => Some("it failed, though nothing stood in its way".into()),
-        (Outcome::Ok(_), Err(why)) => Some(format!("it was done, though it had to fail: {why}")),
-        // Any id is good, and any fencing token.
+        (Outcome::Fail(_), Ok(_)) => Some("it failed, but should have succeeded".into()),
+        (Outcome::Ok(_), Err(why)) => Some(format!("it succeeded, but should have failed: {why}")),
+        // Any id and any fencing token are acceptable.
         (Outcome::Ok(_), Ok(_)) if matches!(op, Op::Generate { .. } | Op::Acquire { .. }) => None,
         (Outcome::Ok(given), Ok(expected)) => {
             let is_set = op
@@ -451,19 +456,25 @@ fn compare(
                     given.sort_unstable();
                     given == *expected
                 }
-                // Positions are the store's own.
+                // Each store numbers the events in its own way, so only values are compared.
                 (Ret::Map(given), Ret::Map(expected)) if matches!(op, Op::Watch { .. }) => given
                     .iter()
                     .map(|one| &one.1)
                     .eq(expected.iter().map(|one| &one.1)),
                 _ => given == expected,
             };
-            (!same).then(|| format!("it gave {}, expected {}", shown(given), shown(expected)))
+            (!same).then(|| {
+                format!(
+                    "it returned {}, expected {}",
+                    format_result(given),
+                    format_result(expected)
+                )
+            })
         }
     }
 }
 
-fn shown(ret: &Ret) -> String {
+fn format_result(ret: &Ret) -> String {
     match ret {
         Ret::Done => "nothing".into(),
         Ret::Value(value) => value.to_string(),
@@ -472,26 +483,28 @@ fn shown(ret: &Ret) -> String {
     }
 }
 
-/// What is told, and whether all was as it should be.
+/// The output so far, and whether every step has passed.
 struct Report {
     json: bool,
     lines: Vec<serde_json::Value>,
-    fine: bool,
+    passed: bool,
 }
 
 impl Report {
-    fn say(&mut self, step: &str, text: &str) {
-        match self.json {
-            true => self.lines.push(json!({"step": step, "text": text})),
-            false => text.lines().for_each(|line| say(format_args!("{line}"))),
+    fn step(&mut self, step: &str, text: &str) {
+        if self.json {
+            self.lines.push(json!({"step": step, "text": text}))
+        } else {
+            text.lines()
+                .for_each(|line| print_escaped(format_args!("{line}")))
         }
     }
 
     fn operation(&mut self, op: &Op, outcome: &Outcome, lines: &[String], wrong: Option<String>) {
-        self.fine &= wrong.is_none();
+        self.passed &= wrong.is_none();
         let verdict = match outcome {
             Outcome::Ok(Ret::Done) => "ok".to_owned(),
-            Outcome::Ok(given) => format!("ok: {}", shown(given)),
+            Outcome::Ok(given) => format!("ok: {}", format_result(given)),
             Outcome::Fail(reason) if op.is_read_only() => format!("fail: {reason}"),
             Outcome::Fail(reason) => format!("fail, so it never happens: {reason}"),
             Outcome::Info(reason) => format!("info, so it may have happened: {reason}"),
@@ -503,13 +516,13 @@ impl Report {
             }));
             return;
         }
-        say(format_args!("  {asked}"));
+        print_escaped(format_args!("  {asked}"));
         for line in lines {
-            say(format_args!("      {line}"));
+            print_escaped(format_args!("      {line}"));
         }
-        say(format_args!("      {verdict}"));
+        print_escaped(format_args!("      {verdict}"));
         if let Some(wrong) = wrong {
-            say(format_args!("      WRONG: {wrong}"));
+            print_escaped(format_args!("      WRONG: {wrong}"));
         }
     }
 }

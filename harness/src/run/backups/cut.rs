@@ -20,7 +20,7 @@ const MAX_REGISTERS: usize = 256;
 /// Writes to registers leave no trace when they are lost, so those within this time of a lost append are taken to be lost too.
 const LOSS_MARGIN: u64 = 1_000_000_000;
 
-/// The writes of a history that have not failed, by the read that shows them.
+/// The writes of a history that have not failed, by key.
 #[derive(Default)]
 pub struct Writes {
     lists: BTreeMap<Key, Vec<Write>>,
@@ -38,7 +38,7 @@ struct Write {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Loss {
     pub writes: u64,
-    /// From the acknowledgement of the first of them until the loss.
+    /// Time from the acknowledgement of the first lost append until the loss.
     pub seconds: f64,
 }
 
@@ -116,7 +116,8 @@ impl Writes {
         writes
     }
 
-    /// Returns the writes as a cluster knows them that was restored earlier: those of these intervals may have been lost.
+    /// Returns a copy in which the writes acknowledged in these intervals have an unknown outcome, because they may
+    /// have been lost.
     pub fn after_losses(&self, intervals: &[Range<u64>]) -> Self {
         let mut writes = Self {
             lists: self.lists.clone(),
@@ -272,7 +273,7 @@ impl<'a> Cut<'a> {
         writes: &'a [Write],
         value: &Value,
     ) -> Result<(), String> {
-        // Of several writes of this value, each bound is taken from the one that allows most.
+        // If several writes have this value, each bound comes from the most permissive one.
         let sources = writes
             .iter()
             .filter(|write| write.value == *value)
@@ -356,7 +357,7 @@ impl<'a> Cut<'a> {
         self.impossible.clone().or(torn)
     }
 
-    /// Returns what is lost if everything is lost at `time` and these contents are restored.
+    /// Returns the appends that are lost if the cluster is destroyed at `time` and these contents are restored.
     pub fn loss(&self, time: u64, restore_began: u64) -> Loss {
         let lost = || {
             self.missing_appends

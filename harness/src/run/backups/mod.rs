@@ -1,4 +1,4 @@
-//! Backups in a run: they are taken beside the load, and after the run each one is restored and compared with the history.
+//! Takes backups during the load. After the run, each one is restored and compared with the history.
 //!
 //! | module | job |
 //! |---|---|
@@ -71,7 +71,7 @@ struct Verified {
     reason: String,
     /// Number of keys that were compared with the history.
     keys: usize,
-    /// What its restore has lost, if a fault has restored it.
+    /// The writes that were lost by restoring this backup, if a fault restored it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     loss: Option<cut::Loss>,
 }
@@ -97,7 +97,7 @@ impl Prepared {
     }
 }
 
-/// Takes backups for as long as `load` takes. Fails if they cannot be recorded.
+/// Takes backups until `load` completes. Fails if they cannot be recorded.
 pub(super) async fn beside<T>(
     prepared: &Prepared,
     folder: &Folder,
@@ -114,12 +114,12 @@ pub(super) async fn beside<T>(
         done = &mut load => return Ok(done),
         failure = take_regularly(backups, &records, clock, progress) => failure,
     };
-    // The faults must be healed all the same.
+    // Let the load finish anyway, so that its faults are healed.
     load.await;
     Err(failure.into())
 }
 
-/// Returns only if a record cannot be written.
+/// Takes backups at the policy's interval. Returns only if a record cannot be written.
 async fn take_regularly(
     backups: &dyn Backups,
     records: &Lines<Record>,

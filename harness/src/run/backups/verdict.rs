@@ -1,4 +1,4 @@
-//! The check `backups`, from what a run has recorded.
+//! Computes the verdict of the check `backups` from the records of a run.
 
 use super::{Record, Taken, Verified};
 use checker::history::faults::{FaultRecord, Step};
@@ -7,7 +7,7 @@ use results::Folder;
 use results::amounts::several;
 use results::backups::{BackupFigures, LossFigures};
 
-/// Returns the records of the faults that have lost everything, each with the backup that it was to restore.
+/// Returns the records of the `lose-everything` faults, each with the number of the backup to restore.
 pub(super) fn losses(faults: &[FaultRecord]) -> impl Iterator<Item = (&FaultRecord, u32)> {
     let effective = faults
         .iter()
@@ -19,7 +19,7 @@ pub fn check(folder: &Folder, faults: &[FaultRecord]) -> Verdict {
     match super::read(folder) {
         Ok(records) => verdict(&records).with(
             BackupFigures::DETAIL,
-            serde_json::json!(figures(&records, faults)),
+            serde_json::json!(metrics(&records, faults)),
         ),
         Err(error) => Verdict::unknown(error.to_string()),
     }
@@ -82,26 +82,26 @@ fn verdict(records: &[Record]) -> Verdict {
     verdict
 }
 
-fn figures(records: &[Record], faults: &[FaultRecord]) -> BackupFigures {
-    let mut figures = BackupFigures::default();
+fn metrics(records: &[Record], faults: &[FaultRecord]) -> BackupFigures {
+    let mut metrics = BackupFigures::default();
     for taken in super::taken(records) {
-        figures.taken += 1;
-        figures.incremental += u64::from(!taken.bases.is_empty());
-        figures.bytes += taken.bytes;
-        figures.seconds += (taken.finished - taken.began) as f64 / 1e9;
+        metrics.taken += 1;
+        metrics.incremental += u64::from(!taken.bases.is_empty());
+        metrics.bytes += taken.bytes;
+        metrics.seconds += (taken.finished - taken.began) as f64 / 1e9;
     }
-    figures.failed = errors(records).count() as u64;
+    metrics.failed = errors(records).count() as u64;
     for (lost, backup) in losses(faults) {
         let loss = verified(records, backup).and_then(|verified| verified.loss);
-        let mut of_fault = LossFigures::default();
-        (of_fault.fault, of_fault.backup) = (lost.fault, backup);
+        let mut fault_metrics = LossFigures::default();
+        (fault_metrics.fault, fault_metrics.backup) = (lost.fault, backup);
         let taken = super::taken(records).find(|taken| taken.backup == backup);
-        of_fault.backup_age_s = taken.map_or(0.0, |taken| {
+        fault_metrics.backup_age_s = taken.map_or(0.0, |taken| {
             lost.time.saturating_sub(taken.began) as f64 / 1e9
         });
-        (of_fault.lost_writes, of_fault.lost_seconds) =
+        (fault_metrics.lost_writes, fault_metrics.lost_seconds) =
             loss.map(|loss| (loss.writes, loss.seconds)).unzip();
-        figures.losses.push(of_fault);
+        metrics.losses.push(fault_metrics);
     }
-    figures
+    metrics
 }

@@ -45,7 +45,7 @@ pub async fn verify(
         .operations()
         .map_err(|error| Failure::harness(error.to_string()))?;
     let (writes, faults) = (Writes::new(&operations), folder.read_faults()?.items);
-    // What is missing from before a restore may be missing because of its backup.
+    // Writes that are missing from before a restore may have been lost by that backup, not by the cluster.
     let restored_at = taken_back::spans(&faults, &[])
         .iter()
         .map(|lost| lost.end)
@@ -114,7 +114,7 @@ struct Verifier<'a> {
 }
 
 impl Verifier<'_> {
-    /// Returns the time from the loss that this backup was restored after, until the start of that restore.
+    /// If a fault restored this backup, returns the interval from the data loss to the start of the restore.
     fn loss_of(&self, taken: &Taken) -> Option<Range<u64>> {
         let lost = super::verdict::losses(&self.faults)
             .find(|(_, backup)| *backup == taken.backup)?

@@ -1,4 +1,4 @@
-//! `recovery.jsonl`: what was concluded about the servers during a run, one event per line.
+//! `recovery.jsonl`: the recovery monitor's findings during a run, one event per line.
 
 use results::Folder;
 use results::lines::{Lines, read_lines};
@@ -47,7 +47,7 @@ pub enum EventKind {
     Other,
 }
 
-/// Something that is wrong with one server.
+/// A problem with one server.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
     pub node: String,
@@ -58,7 +58,7 @@ pub struct Finding {
     /// The server's own error, where its exit or its response has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// When the server was last seen to be right, and first seen to be wrong.
+    /// When the server was last seen in a good state, and first seen in a bad one.
     pub last_good: u64,
     pub first_bad: u64,
 }

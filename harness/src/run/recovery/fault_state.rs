@@ -19,7 +19,7 @@ pub struct FaultState {
     pub corrupted: BTreeSet<String>,
     /// Nodes whose disks have returned errors or hung, at which a store may stop.
     pub disk_faulted: BTreeSet<String>,
-    /// The same, until the monitor has taken note.
+    /// The nodes in `disk_faulted` that the monitor has not seen yet.
     pub newly_disk_faulted: BTreeSet<String>,
 }
 

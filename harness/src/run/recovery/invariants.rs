@@ -1,5 +1,5 @@
-//! What the status of Raft servers must never show: two leaders in one term (Election Safety, figure 3 of the Raft paper),
-//! a term that goes back, or a gap between the applied index and the log.
+//! Checks the status reports of Raft servers for two leaders in one term (Election Safety, figure 3 of the Raft paper),
+//! a decreasing term, and a gap between the applied index and the log.
 //!
 //! A status is not an atomic snapshot of a server. etcd, for one, reports the term of its last applied entry, so a new
 //! leader briefly shows the old term and a restarted server replays old ones. No single report counts, therefore: each
@@ -16,7 +16,7 @@ const CONFIRMED_AFTER: u64 = SECOND / 2;
 const PERSISTS_AFTER: u64 = 3 * SECOND;
 /// This many new terms without new entries show that a store reports its current term, not that of its last entry.
 const MIN_TERMS_WITHOUT_ENTRIES: u32 = 3;
-/// A report that is older says nothing about the present.
+/// Maximum age of a report that still describes the present.
 const FRESH: u64 = SECOND;
 
 pub struct Invariants {
@@ -82,7 +82,7 @@ impl Invariants {
         self.servers.remove(node);
     }
 
-    /// Takes note that a server did not report, or that its report may be stale.
+    /// Records that a server did not report, or that its report may be stale.
     pub fn interrupt(&mut self, node: &str) {
         if let Some(server) = self.servers.get_mut(node) {
             (server.tenure, server.regressed, server.gap) = (None, None, None);
@@ -162,7 +162,8 @@ impl Server {
         self.tenure = Some(tenure);
     }
 
-    /// `is_current`: the store is known to report its current term, which no replay can lower.
+    /// Checks for a term regression. `is_current` means that the store is known to report its current term, which no
+    /// replay can lower.
     fn check_term(
         &mut self,
         sample: &Sample,

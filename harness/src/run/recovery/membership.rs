@@ -11,7 +11,7 @@ const PERSISTS_AFTER: u64 = SECOND / 4;
 
 #[derive(Default)]
 pub struct Membership {
-    /// The fault that has removed a member, and an index at or behind that removal.
+    /// The fault that has removed a member, and a log index at or after that removal.
     removal: Option<(u32, u64)>,
     /// Since when each server has contradicted it.
     stale_since: BTreeMap<String, u64>,
@@ -62,8 +62,9 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Returns whether n2 is accused for reporting these voters and this applied index for a second after n3 was removed.
-    fn is_accused(voters: &[&str], applied: u64, removed: Option<(u32, &str)>) -> bool {
+    /// Returns whether there is a finding if n2 reports these voters and this applied index for a second after n3 was
+    /// removed.
+    fn has_finding(voters: &[&str], applied: u64, removed: Option<(u32, &str)>) -> bool {
         let mut membership = Membership::default();
         (0..10).any(|tenth| {
             let time = tenth * SECOND / 10;
@@ -80,9 +81,9 @@ mod tests {
     #[test]
     fn only_a_server_that_is_past_the_removal_must_know_of_it() {
         let (all, removed) = (["n1", "n2", "n3"], Some((1, "n3")));
-        assert!(is_accused(&all, 101, removed));
-        assert!(!is_accused(&all, 100, removed));
-        assert!(!is_accused(&all[..2], 101, removed));
-        assert!(!is_accused(&all, 101, None));
+        assert!(has_finding(&all, 101, removed));
+        assert!(!has_finding(&all, 100, removed));
+        assert!(!has_finding(&all[..2], 101, removed));
+        assert!(!has_finding(&all, 101, None));
     }
 }

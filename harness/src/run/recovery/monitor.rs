@@ -1,6 +1,6 @@
 //! Watches the servers recover, from the start of the load until they have recovered from the last fault.
 
-mod conviction;
+mod failure;
 
 use super::events::EventKind;
 use super::observer::Observer;
@@ -63,7 +63,7 @@ struct Server {
     first_bad: Option<u64>,
     /// Its highest position since it last recovered.
     highest_position: Vec<u64>,
-    /// For how long it has made none, without the time under faults.
+    /// How long it has made no progress, excluding the time under faults.
     stuck_for: u64,
     /// Whether this process has lived through a disk fault, at which it may have stopped working without exiting.
     may_have_halted: bool,
@@ -119,7 +119,7 @@ impl<'a> Monitor<'a> {
 
     /// Returns when a server is certain not to recover, or after the load when all have recovered or the time is over.
     pub async fn run(&mut self) -> Result<()> {
-        // When the load ended.
+        // The time at which the load ended.
         let mut finishing: Option<u64> = None;
         loop {
             // No server is to blame for a backup that cannot be restored.
@@ -144,7 +144,7 @@ impl<'a> Monitor<'a> {
                 continue;
             }
             let now = self.ctx.clock.now();
-            if self.convict(now, &cluster).await? {
+            if self.record_failures(now, &cluster).await? {
                 self.control.supervisor.abandon();
                 self.control.failed.send_replace(true);
                 return Ok(());
@@ -257,7 +257,7 @@ impl<'a> Monitor<'a> {
                 || progress.latest.is_working
             {
                 server.stuck_for = 0;
-                // Replaying up to where it was stuck before a restart does not make a server right again.
+                // Replaying up to the position where it was stuck before a restart does not count as progress.
                 if progress.position > server.highest_position {
                     server.first_bad = None;
                 }
@@ -360,7 +360,7 @@ impl<'a> Monitor<'a> {
         let outcome = tokio::select! {
             outcome = comparison.compare(&control.is_confirming_divergence) => outcome,
             () = async {
-                // The next fault must not wait longer than it was promised to.
+                // Do not postpone the next fault for longer than `COMPARISON_WAIT`.
                 while control.fault_free_period() == Some(period) {
                     if self.ctx.clock.now() >= control.faults.lock().free_since + COMPARISON_WAIT {
                         *control.postponement.lock() = None;

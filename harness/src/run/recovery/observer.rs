@@ -1,7 +1,7 @@
 //! Measures the servers for [`progress`](super::progress).
 //!
 //! The status samples of the run are reused. Whatever costs more is measured only on servers that have not recovered:
-//! readiness, markers, and the signs that tell a slow server from a stuck one.
+//! readiness, markers, and the signs that distinguish a slow server from a stuck one.
 
 use super::SECOND;
 use super::progress::{Cluster, Measurement, Progress};
@@ -35,7 +35,7 @@ pub struct Observer {
     recent: Recent,
     servers: Vec<Server>,
     probes: Option<Requests>,
-    /// For stores that report no applied index, if they can read their own copy.
+    /// The requests for marker writes, if the store reports no applied index but can read its local copy.
     markers: Option<Requests>,
     last_marker: i64,
     marker_written_at: Option<u64>,
@@ -152,7 +152,7 @@ impl Observer {
                     if let Some(markers) = markers {
                         measurement.position =
                             Vec::from_iter(server.read_marker(ctx, markers).await);
-                        // Where markers are all there is, a server that cannot read them has not shown anything.
+                        // If markers are the only measure of progress, a server that cannot read them is not ready.
                         if measurement.position.is_empty()
                             && measurement.not_ready.is_none()
                             && !progress.is_recovered

@@ -1,6 +1,6 @@
 //! Decides from measurements whether one server has recovered, is advancing or is stuck.
 //!
-//! A server is accused only for a lack of progress, never for being slow. Its *position* is its applied index, one for each
+//! A server fails only for a lack of progress, never for being slow. Its *position* is its applied index, one for each
 //! log, or the newest marker in its own copy where it reports no index. It is compared with the positions of the other
 //! servers, not with a commit index: many stores commit entries that never reach the state machine.
 
@@ -32,7 +32,7 @@ pub struct Measurement {
     pub serves: bool,
 }
 
-/// What is known of all servers together.
+/// The state of the cluster as a whole.
 #[derive(Clone, Debug, Default)]
 pub struct Cluster {
     /// The highest position of any server, for each log.
@@ -49,7 +49,7 @@ pub enum Symptom {
     NotReady,
     Stalled,
     SnapshotLoop,
-    /// No server takes writes, so there is nobody to catch up with.
+    /// No server accepts writes, so there is nothing to catch up with.
     NoService,
 }
 
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_server_is_never_accused() {
+    fn a_slow_server_never_fails() {
         assert_eq!(outcome(true, |second| at(second / 20)), None);
         assert_eq!(outcome(true, |second| at(10 * second)), Some(Ok(100)));
         let receiving_a_snapshot = |_| Measurement {

@@ -32,7 +32,8 @@ pub struct Control {
     pub(super) verified_period: AtomicU32,
     nemesis_has_finished: AtomicBool,
     is_lost: AtomicBool,
-    /// Set when the load is over; true if the monitor is to hurry because the verdict no longer depends on it.
+    /// Set when the load is over. The value is true if the monitor should finish quickly because the verdict no longer
+    /// depends on it.
     pub(super) finishing: Mutex<Option<bool>>,
     /// Turns true when a server is certain not to recover.
     pub failed: watch::Sender<bool>,
@@ -76,7 +77,7 @@ impl Control {
         self.fault_free_period() == Some(self.verified_period.load(Ordering::Relaxed))
     }
 
-    /// Has the monitor take over the restarting of servers.
+    /// Makes the monitor take over the restarting of servers.
     pub fn nemesis_has_finished(&self) {
         self.nemesis_has_finished.store(true, Ordering::Relaxed);
     }

@@ -65,7 +65,8 @@ pub fn recovery(events: &[Event], faults: &[Fault], logs: &ServerLogs) -> Verdic
     verdict.with("recoveries_seen", recoveries)
 }
 
-/// An exit quotes its own error. Otherwise the log is searched, and the server's last response is the fallback.
+/// Returns the error that explains a finding. An exit quotes its own error; otherwise the log is searched, with the
+/// server's last response as the fallback.
 fn first_error(finding: &Finding, until: u64, logs: &ServerLogs) -> Option<String> {
     let logged = match &finding.error {
         Some(error) if finding.symptom == "crash-loop" => logs.locate(finding, error),

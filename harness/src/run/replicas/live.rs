@@ -4,7 +4,7 @@
 //! *barrier*: every server has applied more than any had applied after the first reading. From then on,
 //!
 //! - a list must begin with everything that any server held before, and
-//! - an object that nobody has written meanwhile, and that has not changed on either of two servers, must be the same on both.
+//! - an object that has not been written meanwhile, and that has not changed on either of two servers, must be the same on both.
 //!
 //! Servers without an applied index offer no barrier. Their lists have diverged if they share an element but differ before
 //! it. In both cases the conflict must survive a third reading, so that a deposed leader has time to roll back.
@@ -273,7 +273,7 @@ impl Suspect {
         };
         let pairs = self.first.keys().cartesian_product(self.first.keys());
         let pairs = Vec::from_iter(pairs.filter(|(one, other)| conflicts(one, other)));
-        // Of two servers, the one that lacks something is named.
+        // Between two servers, name the one that lacks elements.
         let involved = pairs
             .iter()
             .flat_map(|(one, other)| [*one, *other])

@@ -1,8 +1,8 @@
-//! Whether replicas agree: when nobody writes any more, each server is asked for its own copy of what was [`written`].
-//! [`live`] compares them under load, after each recovery.
+//! Checks that the replicas agree. After the last write, each server's local copy of the [`written`] objects is read.
+//! [`live`] also compares them under load, after each recovery.
 //!
-//! Keys that differ are read again until they agree or the store's time to recover is over. What is left is kept in the run's
-//! folder, and [`verdict`] judges it from there.
+//! Keys that differ are read again until they agree or the store's recovery time has elapsed. The remaining differences
+//! are saved in the run directory, from which [`verdict`] evaluates them.
 
 mod live;
 mod verdict;
@@ -10,7 +10,7 @@ mod written;
 
 pub use live::{Comparison, LiveComparison};
 pub use verdict::{final_finding, judge};
-pub use written::{Noting, Object, Written};
+pub use written::{Object, WriteTracker, Written};
 
 use super::prepare::Prepared;
 use super::{background, prefill};
@@ -32,27 +32,28 @@ use workloads::keys::FILLING;
 pub const CHECK: &str = "replicas";
 const FILE: &str = "replicas.json";
 
-/// Keys that are compared at the most: of the workloads, of background writes, and of a prefill that nothing overwrote.
-const MOST_WRITTEN: u64 = 4_096;
-const MOST_BACKGROUND: u64 = 1_024;
-const MOST_PREFILL: u64 = 64;
-/// No more keys are taken up after so long.
-const FIRST_PASS: Duration = Duration::from_secs(20);
-/// A server that fails a read so often is asked no more.
-const TRIES: u32 = 4;
-/// Of a read: some clients fetch a whole copy for the first one.
-const LEAST_DEADLINE: Duration = Duration::from_secs(5);
+/// Maximum number of keys to compare: from the workloads, from background writes, and from a prefill that was not
+/// overwritten.
+const MAX_WORKLOAD_KEYS: u64 = 4_096;
+const MAX_BACKGROUND_KEYS: u64 = 1_024;
+const MAX_PREFILL_KEYS: u64 = 64;
+/// Time limit of the first pass. Keys that have not been read by then are skipped.
+const FIRST_PASS_TIMEOUT: Duration = Duration::from_secs(20);
+/// Number of failed attempts at a read after which a server is excluded.
+const MAX_READ_ATTEMPTS: u32 = 4;
+/// Minimum timeout of a read. Some clients fetch the whole replica for their first read.
+const MIN_READ_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// What servers held in the end.
+/// The result of the final comparison, as stored in `replicas.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Copies {
     compared: usize,
-    /// For the differences to go away.
+    /// Seconds spent waiting for the differences to disappear.
     waited_s: f64,
-    /// Those that answered, with the entries that they had applied between the last two readings: looked at twice.
+    /// The servers that responded, each with two samples of its applied indexes taken between the last two readings.
     servers: BTreeMap<String, [Vec<u64>; 2]>,
-    /// The others, with the reason.
+    /// The servers that did not respond, each with its error.
     unheard: BTreeMap<String, String>,
     differences: Vec<Difference>,
     /// When the comparison began, in nanoseconds since the start of the run; 0 in runs of earlier releases.
@@ -64,7 +65,7 @@ pub struct Copies {
 struct Difference {
     key: Key,
     held: BTreeMap<String, Held>,
-    /// The last two readings were the same.
+    /// Whether the last two readings were the same.
     stable: bool,
     /// When all copies were last known to be right.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,26 +87,26 @@ enum Held {
     Value(Value),
 }
 
-/// Those of the written objects, and of the prefill, that are to be compared.
+/// Selects the written and prefilled objects to compare.
 pub fn chosen(prepared: &Prepared, written: &Written) -> Vec<Object> {
     let written = Vec::from_iter(written.lock().keys().cloned());
     let (spec, system) = (&prepared.spec, prepared.system.as_ref());
-    let (filled, most) = match &spec.background {
+    let (filled, max_keys) = match &spec.background {
         _ if !prefill::takes_texts(system) => (0, 1),
-        Some(writes) => (background::keys(writes, spec.prefill), MOST_BACKGROUND),
-        None => (spec.prefill.0.div_ceil(prefill::VALUE), MOST_PREFILL),
+        Some(writes) => (background::keys(writes, spec.prefill), MAX_BACKGROUND_KEYS),
+        None => (spec.prefill.0.div_ceil(prefill::VALUE), MAX_PREFILL_KEYS),
     };
-    let step = |count: u64, most: u64| count.div_ceil(most).max(1) as usize;
+    let step = |count: u64, max_keys: u64| count.div_ceil(max_keys).max(1) as usize;
     let filling = (0..filled)
-        .step_by(step(filled, most))
+        .step_by(step(filled, max_keys))
         .map(|at| Object::Register(Key::Int(FILLING + at as i64)));
-    let every = step(written.len() as u64, MOST_WRITTEN);
+    let every = step(written.len() as u64, MAX_WORKLOAD_KEYS);
     let all = written.into_iter().step_by(every).chain(filling);
     all.filter(|object| system.supports_own(&object.read()))
         .collect()
 }
 
-/// Compares the replicas and keeps the result in the folder; or says why they could not be compared.
+/// Compares the replicas and saves the result in the run directory. Returns the reason if they could not be compared.
 pub async fn compare(
     prepared: &Prepared,
     objects: &[Object],
@@ -122,7 +123,7 @@ pub async fn compare(
     let (mut open, began) = (Vec::new(), Instant::now());
     for object in objects
         .iter()
-        .take_while(|_| began.elapsed() < FIRST_PASS && !interrupt.happened())
+        .take_while(|_| began.elapsed() < FIRST_PASS_TIMEOUT && !interrupt.happened())
     {
         replicas.copies.compared += 1;
         open.extend(
@@ -162,8 +163,8 @@ pub async fn compare(
     }
     if clients.len() < 2 {
         return Ok(Some(format!(
-            "too few servers answered ({})",
-            copies.why_unheard()
+            "too few servers responded ({})",
+            copies.read_errors()
         )));
     }
     for node in clients.keys() {
@@ -185,7 +186,7 @@ pub async fn compare(
 }
 
 impl Copies {
-    fn why_unheard(&self) -> String {
+    fn read_errors(&self) -> String {
         self.unheard
             .iter()
             .map(|(node, why)| format!("{node}: {why}"))
@@ -195,7 +196,7 @@ impl Copies {
 
 struct Replicas<'a> {
     prepared: &'a Prepared,
-    /// Of the servers that answer.
+    /// Clients of the servers that are still responding.
     clients: BTreeMap<NodeId, Box<dyn Client>>,
     copies: Copies,
 }
@@ -206,13 +207,13 @@ impl Replicas<'_> {
         object: &Object,
         before: Option<&Difference>,
     ) -> Option<Difference> {
-        let deadline = self.prepared.spec.deadline.0.max(LEAST_DEADLINE);
+        let deadline = self.prepared.spec.deadline.0.max(MIN_READ_TIMEOUT);
         let reads = self.clients.iter_mut().map(|(node, client)| async move {
             (node.clone(), read(client.as_mut(), object, deadline).await)
         });
         let mut held = BTreeMap::new();
-        for (node, answer) in join_all(reads).await {
-            match answer {
+        for (node, response) in join_all(reads).await {
+            match response {
                 Ok(copy) => drop(held.insert(node.to_string(), copy)),
                 Err(why) => {
                     self.clients.remove(&node);
@@ -223,7 +224,7 @@ impl Replicas<'_> {
         }
         (held.values().min() != held.values().max()).then(|| Difference {
             key: object.key().clone(),
-            // A server may have stopped answering since.
+            // A server may have stopped responding since the previous reading.
             stable: before.is_some_and(|before| {
                 held.iter()
                     .all(|(node, copy)| before.held.get(node) == Some(copy))
@@ -233,13 +234,13 @@ impl Replicas<'_> {
         })
     }
 
-    async fn note_applied(&mut self, look: usize) {
+    async fn note_applied(&mut self, sample: usize) {
         let Some(monitor) = self.prepared.system.monitor() else {
             return;
         };
         for node in Vec::from_iter(self.clients.keys().cloned()) {
             let applied = monitor.applied(&node, self.prepared.spec.deadline.0).await;
-            self.copies.servers.entry(node.to_string()).or_default()[look] =
+            self.copies.servers.entry(node.to_string()).or_default()[sample] =
                 applied.unwrap_or_default();
         }
     }
@@ -250,7 +251,7 @@ async fn read(
     object: &Object,
     deadline: Duration,
 ) -> std::result::Result<Held, String> {
-    for _ in 1..TRIES {
+    for _ in 1..MAX_READ_ATTEMPTS {
         if let Ok(copy) = read_once(client, object, deadline).await {
             return Ok(copy);
         }

@@ -1,7 +1,7 @@
-//! Tells replicas that have diverged from those that may only be stale.
+//! Distinguishes replicas that have diverged from those that may only be stale.
 //!
-//! Two copies have diverged if being behind can't explain their difference: neither of two lists is the beginning of the other, each
-//! server is ahead of the other in some list, or both held their different values while they had applied the same entries.
+//! Two copies have diverged if lag cannot explain their difference: neither of two lists is a prefix of the other, each
+//! server is ahead of the other in some list, or the servers had different values after applying the same entries.
 
 use super::{Copies, Difference, FILE, Held};
 use crate::run::recovery::events::{Event, EventKind, Finding};
@@ -12,8 +12,8 @@ use itertools::Itertools;
 use results::amounts::count;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Keys, and elements of a list, that are named.
-const SHOWN: usize = 5;
+/// Maximum number of keys, and of list elements, that a message names.
+const MAX_SHOWN: usize = 5;
 const SHOWN_BYTES: usize = 24;
 
 /// Returns the verdict of all comparisons, or `None` if replicas were not compared.
@@ -49,7 +49,7 @@ pub fn judge(folder: &results::Folder, history: &History, events: &[Event]) -> O
     Some(verdict.with("agreed_under_load", agreed.count()))
 }
 
-/// Returns the server whose copy most often stood alone in the final comparison, if any did.
+/// Returns the server that most often differed from all others in the final comparison, if any did.
 pub fn final_finding(folder: &results::Folder) -> Option<Finding> {
     let copies = read(folder)?.ok().filter(|copies| copies.time > 0)?;
     let outliers = copies.differences.iter().filter_map(|difference| {
@@ -115,7 +115,7 @@ impl Copies {
             (None, None) if self.unheard.is_empty() => Verdict::valid(),
             (None, None) => Verdict::unknown(format!(
                 "not every server's copy could be read ({})",
-                self.why_unheard()
+                self.read_errors()
             )),
         };
         let mut add =
@@ -126,7 +126,7 @@ impl Copies {
             Vec::from_iter(self.servers.keys().cloned()).into(),
         );
         if !self.unheard.is_empty() {
-            add("not_answered", self.why_unheard().into());
+            add("not_answered", self.read_errors().into());
         }
         if !self.differences.is_empty() {
             add("keys_diverged", diverged.len().into());
@@ -140,7 +140,7 @@ impl Copies {
                 diverged
                     .iter()
                     .chain(&stale)
-                    .take(SHOWN)
+                    .take(MAX_SHOWN)
                     .map(ToString::to_string)
                     .collect(),
             );
@@ -148,8 +148,8 @@ impl Copies {
         verdict
     }
 
-    /// The pairs of servers of which the first has more of some list than the second. None where servers have several logs, as
-    /// each may be behind in another one.
+    /// Returns the pairs of servers in which the first has a longer copy of some list than the second. The result is
+    /// empty if servers have several logs, because each may lag in a different one.
     fn ahead(&self) -> BTreeSet<(&String, &String)> {
         let has_one_log = self
             .servers
@@ -182,11 +182,11 @@ impl Copies {
         })
     }
 
-    /// Whether one server had applied at the second look all that the other had at the first. If that holds both ways, there is an
-    /// entry at which both have been between the two readings.
+    /// Returns whether `one` had applied, at the second sample, everything that `other` had at the first. If this holds
+    /// in both directions, both servers were at the same index at some time between the two readings.
     fn has_reached(&self, one: &str, other: &str) -> bool {
-        let looks = self.servers.get(one).zip(self.servers.get(other));
-        looks.is_some_and(|([_, second], [first, _])| {
+        let samples = self.servers.get(one).zip(self.servers.get(other));
+        samples.is_some_and(|([_, second], [first, _])| {
             !first.is_empty()
                 && first.len() == second.len()
                 && second
@@ -196,7 +196,7 @@ impl Copies {
         })
     }
 
-    /// How many acknowledged appends each server lacks in the lists that differ, and how many all of them do.
+    /// Counts the acknowledged appends that are missing from the differing lists, per server and on all servers.
     fn missing(&self, history: &History) -> BTreeMap<&str, u64> {
         let by_key: HashMap<&Key, _> = self
             .differences
@@ -222,7 +222,7 @@ impl Copies {
     }
 }
 
-/// A server, and what it holds.
+/// A server and its copy.
 type Holder<'a> = (&'a String, &'a Held);
 
 impl Difference {
@@ -240,13 +240,13 @@ impl Held {
     }
 }
 
-/// `Key 7: n1, n3 hold 4 elements; n2 holds 3 elements, without 2`.
+/// Formats a difference as `Key 7: n1, n3 hold 4 elements; n2 holds 3 elements, without 2`.
 impl std::fmt::Display for Difference {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let holders = self.held.keys().into_group_map_by(|node| &self.held[*node]);
         let groups = Vec::from_iter(holders.into_iter().sorted_by_key(|(_, nodes)| nodes[0]));
         let all = BTreeSet::from_iter(self.held.values().flat_map(Held::elements));
-        let said = groups.iter().map(|(copy, nodes)| {
+        let clauses = groups.iter().map(|(copy, nodes)| {
             let what = match copy {
                 Held::Value(Value::Nil) => "nothing".to_owned(),
                 Held::Value(Value::Int(number)) => number.to_string(),
@@ -267,11 +267,11 @@ impl std::fmt::Display for Difference {
                             " in another order".into()
                         }
                         0 => String::new(),
-                        1..=SHOWN => format!(", without {}", lacks.join(", ")),
+                        1..=MAX_SHOWN => format!(", without {}", lacks.join(", ")),
                         many => format!(
                             ", without {} and {} more",
-                            lacks[..SHOWN].join(", "),
-                            many - SHOWN
+                            lacks[..MAX_SHOWN].join(", "),
+                            many - MAX_SHOWN
                         ),
                     };
                     let plural = if list.len() == 1 { "" } else { "s" };
@@ -284,7 +284,12 @@ impl std::fmt::Display for Difference {
                 if nodes.len() == 1 { "holds" } else { "hold" }
             )
         });
-        write!(f, "Key {}: {}", self.key, Vec::from_iter(said).join("; "))
+        write!(
+            f,
+            "Key {}: {}",
+            self.key,
+            Vec::from_iter(clauses).join("; ")
+        )
     }
 }
 
@@ -294,7 +299,7 @@ mod tests {
     use checker::Validity::{Invalid, Unknown};
     use serde_json::{Value as Json, json};
 
-    fn judged(key: i64, held: Json, applied: Json, stable: bool) -> Verdict {
+    fn verdict_for(key: i64, held: Json, applied: Json, stable: bool) -> Verdict {
         let copies = json!({"compared": 9, "waited_s": 15.2, "unheard": {}, "servers": {"n1": applied[0], "n2": applied[1]},
             "differences": [{"key": key, "stable": stable, "held": {"n1": held[0], "n2": held[1]}}]});
         serde_json::from_value::<Copies>(copies)
@@ -303,27 +308,27 @@ mod tests {
     }
 
     #[test]
-    fn lists_have_diverged_if_neither_begins_the_other() {
-        let untold = || json!([[[], []], [[], []]]);
+    fn lists_have_diverged_if_neither_is_a_prefix_of_the_other() {
+        let unreported = || json!([[[], []], [[], []]]);
         let hole = || json!([[1, 2, 3], [1, 3]]);
         assert_eq!(
-            judged(7, hole(), untold(), true).reason,
+            verdict_for(7, hole(), unreported(), true).reason,
             "diverged: 1 of 9 keys still differ after 15 s without writes, and not because a server is behind. \
              Key 7: n1 holds 3 elements; n2 holds 2 elements, without 2"
         );
         assert!(
-            judged(7, json!([[1, 2], [2, 1]]), untold(), true)
+            verdict_for(7, json!([[1, 2], [2, 1]]), unreported(), true)
                 .reason
                 .ends_with("n2 holds 2 elements in another order")
         );
         assert!(
-            judged(7, json!([[1, 2, 3], [1, 2]]), untold(), true)
+            verdict_for(7, json!([[1, 2, 3], [1, 2]]), unreported(), true)
                 .reason
                 .starts_with("stale")
         );
-        assert_eq!(judged(7, hole(), untold(), false).valid, Unknown);
+        assert_eq!(verdict_for(7, hole(), unreported(), false).valid, Unknown);
         assert_eq!(
-            judged(store::SETS.start, hole(), untold(), true).valid,
+            verdict_for(store::SETS.start, hole(), unreported(), true).valid,
             Unknown
         );
     }
@@ -357,7 +362,7 @@ mod tests {
             (json!([[[5], [5]], [[5], []]]), Unknown),
         ] {
             assert_eq!(
-                judged(7, json!([4, null]), applied.clone(), true).valid,
+                verdict_for(7, json!([4, null]), applied.clone(), true).valid,
                 expected,
                 "{applied}"
             );

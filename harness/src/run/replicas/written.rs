@@ -1,4 +1,4 @@
-//! The objects that the workload writes, as far as they can be read without changing them.
+//! Tracks the objects that the workload writes, if they can be read without side effects.
 
 use checker::store::{self, Shape};
 use checker::{Event, Key, Mop, Op, Phase};
@@ -15,7 +15,7 @@ const MAX_ACKNOWLEDGED_LISTS: usize = 24;
 /// The key of a list, and its acknowledged elements.
 type AcknowledgedList = (Key, BTreeSet<i64>);
 
-/// A list or set sorts first: it keeps the trace of every write.
+/// A written object. Lists and sets sort first, because they keep a trace of every write.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Object {
     List(Key),
@@ -76,13 +76,13 @@ impl Written {
 }
 
 /// A generator that records what the generator inside it writes.
-pub struct Noting<G> {
+pub struct WriteTracker<G> {
     pub generator: G,
     pub written: Written,
     pub clock: Clock,
 }
 
-impl<G: Generator> Generator for Noting<G> {
+impl<G: Generator> Generator for WriteTracker<G> {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         let next = self.generator.next(ctx);
         if let Next::Op(_, op) = &next {

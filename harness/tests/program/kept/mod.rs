@@ -1,5 +1,5 @@
-//! A store of runs as version 0.1.0 wrote it at its release: two runs with faults, one whose harness was killed, a suite and a
-//! sweep. Without reports, pictures and data of servers; what it says of its machine is made plain.
+//! Fixtures written by earlier versions. Those of release 0.1.0 are two runs with faults, one whose harness was killed,
+//! a suite and a sweep. Reports, plots and server data are omitted, and machine details are anonymized.
 
 use std::fs;
 use std::path::Path;
@@ -11,12 +11,12 @@ pub const SUITE: &str = "suites/kept";
 pub const NIGHT: &str = "suites/kept/20261217T214616Z";
 pub const SWEEP: &str = "sweep/kept/20261217T214622Z-5";
 
-/// Copies it, so that it stays as it was.
+/// Copies the fixtures of release 0.1.0, so that tests do not modify the originals.
 pub fn copy_to(runs: &Path) {
     copy_store("runs", runs);
 }
 
-/// The same of what commit 8ebd162 wrote: a run, two nights of a suite, a sweep, a tuning and a comparison.
+/// Copies what commit 8ebd162 wrote: a run, two suite runs, a sweep, a tuning and a comparison.
 pub fn copy_second_to(runs: &Path) {
     copy_store("second", runs);
 }
@@ -38,9 +38,10 @@ fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &to),
-            false => fs::write(to, fs::read(entry.path()).unwrap()).unwrap(),
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &to)
+        } else {
+            fs::write(to, fs::read(entry.path()).unwrap()).unwrap()
         }
     }
 }

@@ -1,4 +1,4 @@
-//! From the list to a run, to a comparison, to a live run: with the keys, in a browser.
+//! Navigates the web pages by keyboard in a real browser: the list, a run, a comparison and a live run.
 
 use super::chromium::Browser;
 use super::site::Site;
@@ -13,7 +13,7 @@ fn a_reader_goes_from_list_to_run_to_comparison_to_live_run() {
     let site = Site::new();
     let (older, newer) = (site.test("quick", "1"), site.test("quick", "2"));
 
-    // The list, by keys alone: down to the newest run, and into it.
+    // Use only the keyboard to select the newest run in the list and open it.
     browser.open(&site.url("/"));
     browser.press("/");
     browser.until("document.activeElement.id === 'search'");
@@ -29,11 +29,11 @@ fn a_reader_goes_from_list_to_run_to_comparison_to_live_run() {
         "document.querySelector('h1') !== null && document.body.innerText.includes('Repeat with')",
     );
 
-    // The report, whose script its own policy and ours both let run.
+    // The report's script must be allowed by both its own content security policy and the server's.
     browser.open(&site.url(&format!("/files/{newer}/report.html")));
     browser.until("!document.getElementById('moment').hidden");
 
-    // Two runs ticked, and compared.
+    // Select two runs and compare them.
     browser.open(&site.url("/"));
     for key in ["j", "n", "j", "b", "c"] {
         browser.press(key);
@@ -44,12 +44,12 @@ fn a_reader_goes_from_list_to_run_to_comparison_to_live_run() {
     let encoded = older.replace('/', "%2F");
     assert!(query.contains(&format!("base={encoded}")), "{query}");
 
-    // A run that goes on: its page follows it without being loaded anew, and says when it ended.
+    // The page of a live run updates without a reload, and shows when the run has finished.
     let run = site.runs().join("growing/20261123T000000Z-1");
     fs::create_dir_all(&run).unwrap();
     let original = site.runs().join(&newer);
     fs::copy(original.join("spec.yaml"), run.join("spec.yaml")).unwrap();
-    fs::write(run.join("processes.jsonl"), written_by_us()).unwrap();
+    fs::write(run.join("processes.jsonl"), own_journal_header()).unwrap();
     let grow = |process: u32| {
         let path = run.join("history.jsonl");
         let mut file = OpenOptions::new()
@@ -113,8 +113,8 @@ fn no_page_is_wider_than_a_phone() {
     }
 }
 
-/// The first line of a run's journal of processes, as if this program wrote the run.
-fn written_by_us() -> String {
+/// Returns the header of a process journal that names this test process as the controller.
+fn own_journal_header() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap();
     let boot = read("/proc/sys/kernel/random/boot_id");
     let stat = read("/proc/self/stat");

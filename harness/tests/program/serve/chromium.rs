@@ -1,4 +1,4 @@
-//! A browser, driven over a pair of pipes: the protocol that its developer tools use.
+//! Drives a browser with the Chrome DevTools Protocol over a pair of pipes.
 
 use crate::tools::{browser, skip};
 use serde_json::{Value, json};
@@ -7,25 +7,25 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// For anything that is waited for; on a busy machine a browser takes long to begin.
-const LIMIT: Duration = Duration::from_secs(90);
+/// Timeout of every wait. A browser starts slowly on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 pub struct Browser {
     process: Child,
     commands: ChildStdin,
-    answers: Receiver<Value>,
+    responses: Receiver<Value>,
     session: Option<String>,
     number: u64,
     _profile: tempfile::TempDir,
 }
 
 impl Browser {
-    /// `None`, and says so, where no browser can be driven.
+    /// Starts a browser, or reports a skipped test and returns `None` if that is impossible.
     pub fn start() -> Option<Self> {
         let line = browser::command_line()?;
         let name = line[0];
         let profile = tempfile::tempdir().unwrap();
-        // The browser reads commands from descriptor 3 and answers on descriptor 4.
+        // The browser reads commands from descriptor 3 and responds on descriptor 4.
         let mut process = Command::new("sh")
             .args([
                 "-c",
@@ -41,7 +41,7 @@ impl Browser {
             .unwrap();
         let commands = process.stdin.take().unwrap();
         let mut stdout = BufReader::new(process.stdout.take().unwrap());
-        let (sender, answers) = channel();
+        let (sender, responses) = channel();
         std::thread::spawn(move || {
             loop {
                 let mut message = Vec::new();
@@ -61,7 +61,7 @@ impl Browser {
         let mut browser = Self {
             process,
             commands,
-            answers,
+            responses,
             session: None,
             number: 0,
             _profile: profile,
@@ -77,7 +77,7 @@ impl Browser {
         Some(browser)
     }
 
-    /// The result of a command; `None` if the browser ended.
+    /// Sends a command and returns its result, or `None` if the browser has exited.
     fn call(&mut self, method: &str, params: Value) -> Option<Value> {
         self.number += 1;
         let mut command = json!({"id": self.number, "method": method, "params": params});
@@ -87,15 +87,15 @@ impl Browser {
         let mut bytes = command.to_string().into_bytes();
         bytes.push(0);
         self.commands.write_all(&bytes).ok()?;
-        let end = Instant::now() + LIMIT;
+        let end = Instant::now() + TIMEOUT;
         loop {
-            let answer = self
-                .answers
+            let response = self
+                .responses
                 .recv_timeout(end.saturating_duration_since(Instant::now()))
                 .ok()?;
-            if answer["id"] == json!(self.number) {
-                assert!(answer.get("error").is_none(), "{method}: {answer}");
-                return Some(answer["result"].clone());
+            if response["id"] == json!(self.number) {
+                assert!(response.get("error").is_none(), "{method}: {response}");
+                return Some(response["result"].clone());
             }
         }
     }
@@ -108,7 +108,7 @@ impl Browser {
         ));
     }
 
-    /// A screen of so many points.
+    /// Sets the viewport width in CSS pixels.
     pub fn size(&mut self, width: u32) {
         let metrics =
             json!({"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": true});
@@ -116,27 +116,27 @@ impl Browser {
             .unwrap();
     }
 
-    /// The value of an expression in the page.
+    /// Evaluates an expression in the page.
     pub fn value(&mut self, expression: &str) -> Value {
         let evaluate = json!({"expression": expression, "returnByValue": true});
         let result = self.call("Runtime.evaluate", evaluate).unwrap();
         result["result"]["value"].clone()
     }
 
-    /// Waits until an expression is true. A page that is being left has none.
+    /// Waits until an expression is true. During navigation, expressions have no value.
     pub fn until(&mut self, expression: &str) {
-        let end = Instant::now() + LIMIT;
+        let end = Instant::now() + TIMEOUT;
         while self.value(expression) != json!(true) {
             let at = self.value("location.href + ' ' + document.body.innerText");
             assert!(
                 Instant::now() < end,
-                "not in {LIMIT:?}: {expression}; at {at}"
+                "not in {TIMEOUT:?}: {expression}; at {at}"
             );
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
-    /// Presses a key as a person does.
+    /// Presses and releases a key.
     pub fn press(&mut self, key: &str) {
         let text = match key {
             "Enter" => "\r",
@@ -156,7 +156,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The browser may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -1,4 +1,4 @@
-//! Every answer over HTTP: what is shown, and what is refused.
+//! Tests the server's HTTP responses, including the requests that it must reject.
 
 use super::site::{Site, contents};
 use crate::kept::{self, CUT_SHORT, NIGHT, OTHER_RUN, RUN, SUITE, SWEEP};
@@ -6,12 +6,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 #[test]
-fn an_empty_store_is_shown_with_the_way_to_fill_it() {
+fn an_empty_runs_directory_is_shown_with_instructions() {
     let site = Site::new();
-    let answer = site.get("/");
-    assert_eq!(answer.status, 200);
-    assert!(answer.body.contains("No runs yet"), "{}", answer.body);
-    assert!(!site.runs().exists(), "nothing is made");
+    let response = site.get("/");
+    assert_eq!(response.status, 200);
+    assert!(response.body.contains("No runs yet"), "{}", response.body);
+    assert!(!site.runs().exists(), "serving creates no directory");
     assert_eq!(site.get("/collections").status, 200);
     assert_eq!(site.get("/trend").status, 200);
 }
@@ -115,18 +115,18 @@ fn nothing_outside_the_store_is_served() {
         format!("/files/{run}/nodes"),
         "/assets/../results.json".into(),
     ] {
-        let answer = site.get(&path);
-        assert_eq!(answer.status, 404, "{path}");
-        assert!(!answer.body.contains("a secret"), "{path}");
+        let response = site.get(&path);
+        assert_eq!(response.status, 404, "{path}");
+        assert!(!response.body.contains("a secret"), "{path}");
     }
     assert_eq!(site.get(&format!("/files/{run}/results.json")).status, 200);
 }
 
 #[test]
-fn only_this_machine_is_a_host_and_only_reading_a_method() {
+fn only_local_hosts_and_read_methods_are_accepted() {
     let site = Site::new();
     for host in ["example.org", "127.0.0.1.example.org", "10.0.0.1:80", ""] {
-        assert_eq!(site.ask("GET", "/", host).status, 403, "{host}");
+        assert_eq!(site.request("GET", "/", host).status, 403, "{host}");
     }
     assert_eq!(
         site.send(
@@ -135,11 +135,15 @@ fn only_this_machine_is_a_host_and_only_reading_a_method() {
         .status,
         403
     );
-    assert_eq!(site.ask("GET", "/", "localhost:1").status, 200);
+    assert_eq!(site.request("GET", "/", "localhost:1").status, 200);
     for method in ["POST", "PUT", "DELETE", "OPTIONS"] {
-        assert_eq!(site.ask(method, "/", "localhost").status, 405, "{method}");
+        assert_eq!(
+            site.request(method, "/", "localhost").status,
+            405,
+            "{method}"
+        );
     }
-    let head = site.ask("HEAD", "/", "localhost");
+    let head = site.request("HEAD", "/", "localhost");
     assert!(head.status == 200 && head.body.is_empty());
     for header in [
         "content-security-policy: default-src 'none'; style-src 'self'; script-src 'self'",
@@ -152,7 +156,7 @@ fn only_this_machine_is_a_host_and_only_reading_a_method() {
 }
 
 #[test]
-fn what_is_missing_or_damaged_is_said_so() {
+fn missing_and_damaged_runs_are_reported() {
     let site = Site::new();
     let run = site.test("quick", "1");
     assert_eq!(site.get("/run/quick/20000101T000000Z-9").status, 404);
@@ -170,7 +174,7 @@ fn what_is_missing_or_damaged_is_said_so() {
         page.body
     );
 
-    // Without results and without a writer it is no live run.
+    // A run without results and without a running harness is not live.
     fs::remove_file(site.runs().join(&run).join("results.json")).unwrap();
     assert!(site.get("/").body.contains("INTERRUPTED"));
     let live = site.get(&format!("/live/{run}"));
@@ -179,7 +183,7 @@ fn what_is_missing_or_damaged_is_said_so() {
         "{}",
         live.body
     );
-    assert!(!live.body.contains("live.js"), "nothing is waited for");
+    assert!(!live.body.contains("live.js"), "the page does not poll");
 }
 
 #[test]
@@ -213,7 +217,7 @@ fn sweeps_and_suites_are_listed_with_their_reports() {
 }
 
 #[test]
-fn two_thousand_runs_are_listed_from_what_was_read_before() {
+fn two_thousand_runs_are_listed_from_the_cache() {
     let site = Site::new();
     let run = site.test("quick", "1");
     let original = site.runs().join(&run);
@@ -227,7 +231,7 @@ fn two_thousand_runs_are_listed_from_what_was_read_before() {
     assert!(site.get("/").body.contains("2,001 runs"));
     let begun = std::time::Instant::now();
     assert!(site.get("/?page=3").body.contains("page 3 of 21"));
-    // Generous: a busy machine, and a program that was not optimised.
+    // The limit is generous, to allow for a busy machine and a debug build.
     assert!(
         begun.elapsed() < std::time::Duration::from_secs(5),
         "{:?}",
@@ -236,7 +240,7 @@ fn two_thousand_runs_are_listed_from_what_was_read_before() {
 }
 
 #[test]
-fn the_end_of_the_server_changes_nothing_in_the_store() {
+fn the_server_does_not_modify_the_runs_directory() {
     let mut site = Site::new();
     let run = site.test("quick", "1");
     let before = contents(site.place.path());
@@ -257,7 +261,7 @@ fn the_end_of_the_server_changes_nothing_in_the_store() {
 }
 
 #[test]
-fn what_an_earlier_version_left_is_shown_and_compared() {
+fn runs_of_an_earlier_version_are_shown_and_compared() {
     let site = Site::new();
     kept::copy_to(&site.runs());
     for run in [RUN, OTHER_RUN] {
@@ -268,7 +272,7 @@ fn what_an_earlier_version_left_is_shown_and_compared() {
     let steady = site.get("/trend?name=old&metric=rto.steady_p95").body;
     assert!(
         steady.contains("≥ "),
-        "what was cut off is no number: {steady}"
+        "a censored value is shown as a lower bound: {steady}"
     );
     let collections = site.get("/collections").body;
     for folder in [NIGHT, SWEEP] {
@@ -286,27 +290,27 @@ fn what_an_earlier_version_left_is_shown_and_compared() {
 }
 
 #[test]
-fn nights_have_their_verdicts_and_no_link_is_dead_after_gc() {
+fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
     let site = Site::new();
     assert!(site.get("/nights").body.contains("None yet"));
     kept::copy_second_to(&site.runs());
     let night = "suites/small/20261222T134047Z";
     let missed = format!("{night}/kills/20261222T134052Z-347347280");
     let passed = "calm/20261222T134047Z-699549094";
-    let says = |path: &str, text: &str| {
+    let assert_page_has = |path: &str, text: &str| {
         let page = site.get(path).body;
         assert!(page.contains(text), "{path} lacks {text}: {page}");
     };
-    says("/nights", "2026-12-22 13:40</a>, 2 nights");
-    says("/nights", "rto.first_success_max is 92.2 ms");
-    says("/collections", "THRESHOLD MISSED");
-    says("/?verdict=missed", &missed);
-    says(&format!("/run/{missed}"), "THRESHOLD MISSED");
-    says(
+    assert_page_has("/nights", "2026-12-22 13:40</a>, 2 nights");
+    assert_page_has("/nights", "rto.first_success_max is 92.2 ms");
+    assert_page_has("/collections", "THRESHOLD MISSED");
+    assert_page_has("/?verdict=missed", &missed);
+    assert_page_has(&format!("/run/{missed}"), "THRESHOLD MISSED");
+    assert_page_has(
         &format!("/run/{missed}"),
         &format!("\"/collection/{night}\""),
     );
-    says(&format!("/collection/{night}"), passed);
+    assert_page_has(&format!("/collection/{night}"), passed);
 
     let runs = site.runs();
     let gc = [
@@ -325,14 +329,14 @@ fn nights_have_their_verdicts_and_no_link_is_dead_after_gc() {
         format!("/collection/{night}"),
         format!("/files/{night}/report.html"),
     ] {
-        says(&path, "the run was removed");
+        assert_page_has(&path, "the run was removed");
         assert!(!site.get(&path).body.contains(passed), "{path}");
     }
-    says(
+    assert_page_has(
         &format!("/files/{night}/{passed}/report.html"),
         "no longer there",
     );
 
     fs::write(runs.join("compare-20261222T121902Z-9/compare.md"), "## a").unwrap();
-    says("/files/compare-20261222T121902Z-9/compare.md", "## a");
+    assert_page_has("/files/compare-20261222T121902Z-9/compare.md", "## a");
 }

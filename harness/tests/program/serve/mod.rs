@@ -1,4 +1,4 @@
-//! `shakedown serve`, as a browser and as a stranger meet it.
+//! Tests of `shakedown serve`, through a browser and through raw HTTP requests.
 
 mod browser;
 mod chromium;

@@ -1,4 +1,4 @@
-//! A store made for a test, and the program that serves it.
+//! A temporary runs directory and the `shakedown serve` process that serves it.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// For an answer; a busy machine takes seconds.
+/// Response timeout. A busy machine can take seconds.
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub struct Site {
@@ -16,15 +16,15 @@ pub struct Site {
     address: String,
 }
 
-/// An answer, its head in lower case.
-pub struct Answer {
+/// An HTTP response, with its head in lower case.
+pub struct Response {
     pub status: u16,
     pub head: String,
     pub body: String,
 }
 
 impl Site {
-    /// Serves a store that is filled later, or never.
+    /// Starts a server on an empty runs directory.
     pub fn new() -> Self {
         let place = tempfile::tempdir().unwrap();
         let mut server = Command::new(env!("CARGO_BIN_EXE_shakedown"))
@@ -37,8 +37,8 @@ impl Site {
         let mut line = String::new();
         let stdout = server.stdout.take().unwrap();
         BufReader::new(stdout).read_line(&mut line).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&line).unwrap();
-        let url = told["url"].as_str().unwrap();
+        let printed: serde_json::Value = serde_json::from_str(&line).unwrap();
+        let url = printed["url"].as_str().unwrap();
         let address = url.strip_prefix("http://").unwrap().trim_end_matches('/');
         Self {
             place,
@@ -55,7 +55,7 @@ impl Site {
         self.place.path().join("runs")
     }
 
-    /// Makes a run, judged as any other; returns its address in the store.
+    /// Runs a short test and returns its path relative to the runs directory.
     pub fn test(&self, name: &str, seed: &str) -> String {
         let output = Command::new(env!("CARGO_BIN_EXE_shakedown"))
             .args([
@@ -78,17 +78,17 @@ impl Site {
         newest.to_str().unwrap().to_owned()
     }
 
-    pub fn get(&self, path: &str) -> Answer {
-        self.ask("GET", path, &self.address)
+    pub fn get(&self, path: &str) -> Response {
+        self.request("GET", path, &self.address)
     }
 
-    pub fn ask(&self, method: &str, path: &str, host: &str) -> Answer {
+    pub fn request(&self, method: &str, path: &str, host: &str) -> Response {
         self.send(&format!(
             "{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"
         ))
     }
 
-    pub fn send(&self, request: &str) -> Answer {
+    pub fn send(&self, request: &str) -> Response {
         let mut stream = TcpStream::connect(&self.address).unwrap();
         stream.set_read_timeout(Some(LIMIT)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
@@ -97,20 +97,20 @@ impl Site {
         let text = String::from_utf8_lossy(&bytes).into_owned();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-        Answer {
+        Response {
             status,
             head: head.to_lowercase(),
             body: body.to_owned(),
         }
     }
 
-    /// Kills the server as nothing can prepare for.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         self.server.kill().unwrap();
         self.server.wait().unwrap();
     }
 
-    /// Ctrl-C; returns the exit code.
+    /// Sends SIGINT to the server and returns its exit code.
     pub fn interrupt(&mut self) -> Option<i32> {
         let pid = nix::unistd::Pid::from_raw(self.server.id() as i32);
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
@@ -120,21 +120,22 @@ impl Site {
 
 impl Drop for Site {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The server may have exited already.
         let _ = self.server.kill();
         let _ = self.server.wait();
     }
 }
 
-/// Every file below a folder with what it holds.
+/// Returns the path and contents of every file under a directory.
 pub fn contents(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut all = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let entry = entry.unwrap();
         let path = entry.path();
-        match entry.file_type().unwrap().is_dir() {
-            true => all.extend(contents(&path)),
-            false => all.push((path.clone(), fs::read(&path).unwrap_or_default())),
+        if entry.file_type().unwrap().is_dir() {
+            all.extend(contents(&path))
+        } else {
+            all.push((path.clone(), fs::read(&path).unwrap_or_default()))
         }
     }
     all.sort();

@@ -1,24 +1,23 @@
-//! Machines that the controller hears too late or not at all, and what it is like to have machines at all.
+//! Tests machines that are slow or unreachable from the controller, and compares ssh with local namespaces.
 
 use super::lab::{self, in_lab, lab};
-use super::{SHAKEDOWN, await_fault, newest_report, said, shakedown, shakedown_of, short};
+use super::{SHAKEDOWN, await_fault, newest_report, output_text, shakedown, shakedown_of, short};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// As docs/hosts.md has it.
-const PATIENCE: Duration = Duration::from_secs(45);
+/// The time after which an agent without a controller cleans up, as documented in docs/hosts.md.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(45);
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
-fn slow_a_machine_cut_off_for_longer_than_its_agent_waits_undoes_the_run_which_goes_on_without_it()
-{
-    in_lab(3, "ssh::apart::given_up");
+fn slow_an_agent_that_times_out_cleans_up_and_the_run_continues_without_it() {
+    in_lab(3, "ssh::apart::agent_times_out");
 }
 
 #[test]
-#[ignore = "played in a lab"]
-fn given_up() {
-    // One fault at the beginning: what comes after it would only wait for the machine.
+#[ignore = "runs inside a lab"]
+fn agent_times_out() {
+    // Only one fault, at the start. Later faults would just wait for the machine.
     let spec = lab().join("spec.yaml");
     let text = "
 {nodes: 3, time: 50s, min_ops: 100, rate: 100, clients: 8, schedule: [
@@ -47,23 +46,29 @@ fn given_up() {
     let cut = Instant::now();
     while n2.left_as_seen_from_outside() != "" {
         let left = n2.left_as_seen_from_outside();
-        assert!(cut.elapsed() < PATIENCE + Duration::from_secs(30), "{left}");
+        assert!(
+            cut.elapsed() < AGENT_TIMEOUT + Duration::from_secs(30),
+            "{left}"
+        );
         std::thread::sleep(Duration::from_millis(500));
     }
     let waited = cut.elapsed();
-    // What it heard last may have been sent a moment before.
-    assert!(waited > PATIENCE - Duration::from_secs(5), "{waited:?}");
+    // The agent's last message may have arrived shortly before the connection was cut.
+    assert!(
+        waited > AGENT_TIMEOUT - Duration::from_secs(5),
+        "{waited:?}"
+    );
     lab::nft("delete table inet lab");
     let output = run.wait_with_output().unwrap();
-    let text = said(&output);
+    let text = output_text(&output);
     let code = output.status.code();
     assert!(code.is_some_and(|code| code == 0 || code == 2), "{text}");
     let report = newest_report();
-    for told in [
+    for expected in [
         "n2: the controller had no connection to it from",
         "it undid the run, with its servers' data, and takes no part in it any more",
     ] {
-        assert!(report.contains(told), "{told}\n{text}");
+        assert!(report.contains(expected), "{expected}\n{text}");
     }
     assert!(!report.contains("servers and faults went on"), "{text}");
     for machine in &machines {
@@ -78,9 +83,10 @@ fn slow_a_slow_machine_has_time_to_change_its_rules() {
     in_lab(3, "ssh::apart::slow");
 }
 
-/// Each of its programs takes less than it is given, and together they take longer than an answer may that needs none.
+/// Each command finishes within its own timeout, but together they exceed the timeout of a request that runs no
+/// command.
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn slow() {
     use std::os::unix::fs::PermissionsExt as _;
     let args = "test --env ssh --nodes 3 --time 8s --nemesis partition --seed 3";
@@ -90,7 +96,7 @@ fn slow() {
         .spawn()
         .unwrap();
     await_fault(&mut run);
-    // These come before the machine's own.
+    // These wrappers precede the machine's own tools in PATH.
     let bin = lab().join("n1/root/usr/local/sbin");
     std::fs::create_dir_all(&bin).unwrap();
     for (tool, path) in [("nft", "/usr/sbin/nft"), ("tc", "/sbin/tc")] {
@@ -100,7 +106,7 @@ fn slow() {
         std::fs::rename(&new, bin.join(tool)).unwrap();
     }
     let output = run.wait_with_output().unwrap();
-    let (text, report) = (said(&output), newest_report());
+    let (text, report) = (output_text(&output), newest_report());
     let code = output.status.code();
     assert!(code.is_some_and(|code| code == 0 || code == 2), "{text}");
     assert!(!report.contains("not healed: network"), "{text}");
@@ -108,12 +114,12 @@ fn slow() {
 }
 
 #[test]
-fn a_comparison_tells_what_machines_cost_over_namespaces() {
+fn runs_over_ssh_are_compared_with_runs_in_namespaces() {
     in_lab(3, "ssh::apart::compared");
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn compared() {
     let runs = lab().join("runs");
     let same = "--nodes 3 --time 6s --nemesis kill --seed 8";
@@ -124,28 +130,28 @@ fn compared() {
         .env("SHAKEDOWN_RUNS", &runs)
         .output()
         .unwrap();
-    // On a busy machine too little may be tested for a verdict, but not for a comparison.
+    // On a busy machine the verdict may be unknown, but the runs can still be compared.
     let ended = |output: &Output| matches!(output.status.code(), Some(0 | 2));
-    assert!(ended(&here), "{}", said(&here));
+    assert!(ended(&here), "{}", output_text(&here));
     let there = shakedown(&["test", "--name", "there", "--env", "ssh"])
         .args(same.split(' '))
         .output()
         .unwrap();
-    assert!(ended(&there), "{}", said(&there));
+    assert!(ended(&there), "{}", output_text(&there));
     let compared = Command::new(SHAKEDOWN)
         .arg("compare")
         .args([runs.join("here"), runs.join("there")])
         .output()
         .unwrap();
-    let text = said(&compared);
+    let text = output_text(&compared);
     assert!(compared.status.success(), "{text}");
-    for told in [
+    for expected in [
         "compared: environment ",
         " and ssh\n",
         "all nodes of both ran on one machine",
         "not judged: too few repeats: 1 and 1",
     ] {
-        assert!(text.contains(told), "{told}\n{text}");
+        assert!(text.contains(expected), "{expected}\n{text}");
     }
     assert!(!text.contains("different"), "{text}");
 }

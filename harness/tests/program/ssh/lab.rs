@@ -1,4 +1,4 @@
-//! Machines for a test, and what is on them.
+//! The lab: a set of machines that is created for one test, and functions to inspect them.
 
 use crate::runs::{alone, turn};
 use crate::tools::skip;
@@ -8,35 +8,35 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-/// Plays a part of this program in a lab of so many machines, or says why it can't.
+/// Runs the ignored test `part` in a lab with this many machines, or reports why it is skipped.
 pub fn in_lab(machines: usize, part: &str) {
     let _turn = turn();
-    play_if_possible(machines, part);
+    run_or_skip(machines, part);
 }
 
-/// The same while no other cluster is there, for what expects something of speed.
-pub fn in_lonely_lab(machines: usize, part: &str) {
+/// Like [`in_lab`], while no other cluster runs, for tests that depend on timing.
+pub fn in_exclusive_lab(machines: usize, part: &str) {
     let _alone = alone();
-    play_if_possible(machines, part);
+    run_or_skip(machines, part);
 }
 
-fn play_if_possible(machines: usize, part: &str) {
-    match obstacle() {
+fn run_or_skip(machines: usize, part: &str) {
+    match why_unavailable() {
         Some(reason) => skip(&reason),
-        None => play(machines, part, None),
+        None => run_in_lab(machines, part, None),
     }
 }
 
-/// The same with virtual machines, which have kernels and clocks of their own.
+/// Like [`in_lab`], with virtual machines that have their own kernels and clocks.
 pub fn in_virtual_machines(machines: usize, part: &str) {
     let _alone = alone();
-    match obstacle().or_else(no_virtual_machines) {
+    match why_unavailable().or_else(no_virtual_machines) {
         Some(reason) => skip(&reason),
-        None => play(machines, part, Some(&image())),
+        None => run_in_lab(machines, part, Some(&image())),
     }
 }
 
-fn play(machines: usize, part: &str, image: Option<&Path>) {
+fn run_in_lab(machines: usize, part: &str, image: Option<&Path>) {
     let status = Command::new(repository().join("agent/tests/lab.sh"))
         .envs(image.map(|image| ("LAB_IMAGE", image)))
         .arg(machines.to_string())
@@ -51,41 +51,41 @@ fn repository() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
-/// The program as users build it: what tests are built from is too slow where the processor is emulated.
+/// Returns the path of the release build. The test profile is too slow on an emulated CPU.
 pub fn release_build() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("release/shakedown")
 }
 
-/// What virtual machines start with: made once of packages, and again when the script that makes it has changed.
+/// Returns the directory of the virtual machines' disk image. It is built on first use and whenever its script changes.
 fn image() -> PathBuf {
     let script = repository().join("vagrant/make-box");
     let mut hasher = DefaultHasher::new();
     std::fs::read(&script).unwrap().hash(&mut hasher);
-    let folder =
+    let directory =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("machine-{:x}", hasher.finish()));
-    // The last thing that is made.
-    if folder.join("disk.raw").exists() {
-        return folder;
+    // The script writes this file last.
+    if directory.join("disk.raw").exists() {
+        return directory;
     }
-    let _ = std::fs::remove_dir_all(&folder);
-    std::fs::create_dir_all(&folder).unwrap();
-    let key = folder.join("key");
-    let well = |command: &mut Command| {
+    let _ = std::fs::remove_dir_all(&directory);
+    std::fs::create_dir_all(&directory).unwrap();
+    let key = directory.join("key");
+    let succeed = |command: &mut Command| {
         let output = command.output().unwrap();
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{command:?}: {errors}");
     };
-    well(
+    succeed(
         Command::new("ssh-keygen")
             .args(["-q", "-t", "ed25519", "-N", "", "-f"])
             .arg(&key),
     );
-    well(
+    succeed(
         Command::new(script)
-            .arg(&folder)
+            .arg(&directory)
             .arg(key.with_extension("pub")),
     );
-    folder
+    directory
 }
 
 fn no_virtual_machines() -> Option<String> {
@@ -100,7 +100,7 @@ fn no_virtual_machines() -> Option<String> {
         "depmod",
         "mke2fs",
     ];
-    let missing = needed.into_iter().find(|program| !is_there(program));
+    let missing = needed.into_iter().find(|program| !is_installed(program));
     missing.map(|program| {
         format!(
             "{program} is missing: apt-get install qemu-system-x86 mmdebstrap busybox-static cpio kmod e2fsprogs"
@@ -108,8 +108,8 @@ fn no_virtual_machines() -> Option<String> {
     })
 }
 
-/// Why there can be no lab here.
-fn obstacle() -> Option<String> {
+/// Returns why this machine cannot host a lab, if it cannot.
+fn why_unavailable() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("this is not the root user".into());
     }
@@ -128,7 +128,7 @@ fn obstacle() -> Option<String> {
         "chroot",
     ]
     .into_iter()
-    .find(|program| !is_there(program));
+    .find(|program| !is_installed(program));
     missing.map(|program| {
         format!(
             "{program} is missing: apt-get install openssh-server openssh-client nftables iproute2"
@@ -136,7 +136,7 @@ fn obstacle() -> Option<String> {
     })
 }
 
-fn is_there(program: &str) -> bool {
+fn is_installed(program: &str) -> bool {
     [
         "/usr/local/sbin",
         "/usr/sbin",
@@ -146,15 +146,15 @@ fn is_there(program: &str) -> bool {
         "/bin",
     ]
     .iter()
-    .any(|folder| Path::new(folder).join(program).exists())
+    .any(|directory| Path::new(directory).join(program).exists())
 }
 
-/// The folder of the lab that this program runs in.
+/// Returns the directory of the lab that this program runs in.
 pub fn lab() -> &'static Path {
     static LAB: OnceLock<PathBuf> = OnceLock::new();
     LAB.get_or_init(|| {
         std::env::var_os("LAB")
-            .expect("this part is played in a lab")
+            .expect("this test must run inside a lab")
             .into()
     })
 }
@@ -174,7 +174,7 @@ pub fn machines(count: usize) -> Vec<Machine> {
 }
 
 impl Machine {
-    /// What a command prints, by ssh.
+    /// Runs a command over ssh and returns its standard output.
     pub fn run(&self, command: &str) -> String {
         let output = Command::new("ssh")
             .arg("-i")
@@ -199,7 +199,8 @@ impl Machine {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Processes, rules, mounts, queueing disciplines and files, without what looks at them.
+    /// Lists processes, firewall rules, mounts, queueing disciplines and files, except the processes of the listing
+    /// itself.
     pub fn listing(&self) -> String {
         self.run(
             "ps -eo args --no-headers | grep -v -e '^ps ' -e '^grep ' -e '^sort' -e '^sshd: ' -e '^sh -c' -e '^bash -c' | sort; \
@@ -207,7 +208,7 @@ impl Machine {
         )
     }
 
-    /// What a run has left: processes, rules, folders.
+    /// Lists the processes, firewall rules and files that a run has left behind.
     pub fn left(&self) -> String {
         self.run(
             "ps -eo args --no-headers | grep -e '[s]trata' -e '[s]hakedown-agent' || :; nft list tables; \
@@ -215,7 +216,7 @@ impl Machine {
         )
     }
 
-    /// The same without asking the machine, for one that can't be reached: the lab sees into its namespaces.
+    /// Like [`Self::left`], for an unreachable machine: inspects its namespaces from outside.
     pub fn left_as_seen_from_outside(&self) -> String {
         let script = r#"
             first=$(cat "$1/pid") network=$(readlink "/proc/$first/ns/net")
@@ -241,7 +242,7 @@ impl Machine {
     }
 }
 
-/// Changes the rules of the lab itself, where the controller is.
+/// Changes the firewall rules of the lab's own namespace, where the controller runs.
 pub fn nft(script: &str) {
     let mut child = Command::new("nft")
         .args(["-f", "-"])

@@ -1,12 +1,14 @@
-//! The ssh environment on machines made for it: each an sshd in namespaces of its own (`agent/tests/lab.sh`).
+//! Tests the ssh environment in a lab of machines, each of which is an sshd in its own namespaces
+//! (`agent/tests/lab.sh`).
 //!
-//! A test starts this program again within such a lab, where it plays the part of its name.
+//! Each test has two functions. The outer one creates the lab and re-executes this test program inside it, to run the
+//! inner one, which is marked `#[ignore]`.
 
 mod apart;
 mod lab;
 mod stores;
 
-use lab::{Machine, in_lab, in_lonely_lab, in_virtual_machines, lab};
+use lab::{Machine, in_exclusive_lab, in_lab, in_virtual_machines, lab};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -21,7 +23,7 @@ fn shakedown(args: &[&str]) -> Command {
     command
 }
 
-/// A spec for runs of seconds on machines that share two slow cores: a load that leaves something of them to the servers.
+/// Writes a spec for short runs, with a load light enough for machines that share two slow cores.
 fn short() -> PathBuf {
     let spec = lab().join("short.yaml");
     std::fs::write(&spec, "{min_ops: 100, rate: 100, clients: 8}").unwrap();
@@ -38,7 +40,7 @@ fn shakedown_of(program: &Path, args: &[&str]) -> Command {
     command
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     format!("{}\n{}", text(&output.stdout), text(&output.stderr))
 }
@@ -50,11 +52,11 @@ fn newest_report() -> String {
 
 #[test]
 fn a_whole_test_runs_on_machines() {
-    in_lonely_lab(5, "ssh::whole_test");
+    in_exclusive_lab(5, "ssh::whole_test");
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn whole_test() {
     let output = shakedown(&[
         "test",
@@ -71,14 +73,14 @@ fn whole_test() {
     ])
     .output()
     .unwrap();
-    let text = said(&output);
+    let text = output_text(&output);
     assert!(output.status.success(), "{text}");
-    // How long faults took until they were in force, among others.
+    // The output includes how long the faults took to become effective.
     println!("{text}");
     for machine in lab::machines(5) {
         assert_eq!(machine.left(), "", "{}", machine.name);
     }
-    // Where the kernel has no netem, that is said, by the machine's name.
+    // If the kernel lacks netem, the error names the machine.
     let slow = shakedown(&[
         "test",
         "--env",
@@ -92,12 +94,12 @@ fn whole_test() {
     ])
     .output()
     .unwrap();
-    let text = said(&slow);
+    let text = output_text(&slow);
     assert!(
         slow.status.success() || text.contains("links of n1 can't be slowed: "),
         "{text}"
     );
-    // The same with programs that stay, until they are healed away.
+    // With `keep-program`, the uploaded programs stay until `heal` removes them.
     let keeping = lab().join("keeping.yaml");
     let hosts = std::fs::read_to_string(lab().join("hosts.yaml")).unwrap();
     std::fs::write(
@@ -129,23 +131,23 @@ fn whole_test() {
     assert!(
         code.is_some_and(|code| code == 0 || code == 2),
         "{}",
-        said(&again)
+        output_text(&again)
     );
     let first = &lab::machines(5)[0];
     assert!(first.has("/var/lib/shakedown/bin"));
     let healed = shakedown(&["heal", "--env", "ssh"]).output().unwrap();
-    assert!(healed.status.success(), "{}", said(&healed));
-    assert_eq!(first.left(), "", "{}", said(&healed));
+    assert!(healed.status.success(), "{}", output_text(&healed));
+    assert_eq!(first.left(), "", "{}", output_text(&healed));
 }
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_machines_that_reboot_come_back_with_what_they_had_stored() {
-    in_lonely_lab(3, "ssh::rebooted");
+    in_exclusive_lab(3, "ssh::rebooted");
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn rebooted() {
     let output = shakedown(&[
         "test",
@@ -162,7 +164,7 @@ fn rebooted() {
     ])
     .output()
     .unwrap();
-    let text = said(&output);
+    let text = output_text(&output);
     assert!(output.status.success(), "{text}");
     let faults = std::fs::read_to_string(lab().join("runs/latest/faults.jsonl")).unwrap();
     assert!(faults.contains("took the place of"), "{faults}");
@@ -171,17 +173,17 @@ fn rebooted() {
     }
 }
 
-/// Not one of those that run each time: three emulated machines are at the limit of what two cores can do, and where those are
-/// slow, ssh gives up before the machines answer.
+/// This is not run routinely. Three emulated machines saturate two cores, and on slow cores ssh times out before they
+/// respond.
 #[test]
-#[ignore = "needs QEMU and quick cores: CONTRIBUTING.md"]
+#[ignore = "needs QEMU and fast cores: CONTRIBUTING.md"]
 fn virtual_machines_lose_their_power_and_the_right_time() {
     in_virtual_machines(3, "ssh::virtual_machines");
 }
 
-/// They are emulated where the processor can't help, so everything takes its time.
+/// Without hardware virtualization the machines are emulated, so this is slow.
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn virtual_machines() {
     let spec = lab().join("spec.yaml");
     let text = "
@@ -201,7 +203,7 @@ schedule:
         .args(["--env", "ssh", "--seed", "5"])
         .output()
         .unwrap();
-    let text = said(&output);
+    let text = output_text(&output);
     assert!(output.status.success(), "{text}");
     let faults = std::fs::read_to_string(lab().join("runs/latest/faults.jsonl")).unwrap();
     assert!(faults.contains("took the place of"), "{faults}");
@@ -210,20 +212,20 @@ schedule:
 }
 
 #[test]
-fn machines_of_vagrant_are_found_by_what_it_prints() {
+fn vagrant_machines_are_found_from_its_output() {
     in_lab(3, "ssh::vagrant_machines");
 }
 
-/// A program of that name prints what vagrant would if the lab's machines were its own.
+/// A stub named `vagrant` describes the lab's machines as if they were its own.
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn vagrant_machines() {
     use std::fmt::Write as _;
     use std::os::unix::fs::PermissionsExt as _;
-    let folder = lab().join("vagrant");
-    let bin = folder.join("bin");
+    let directory = lab().join("vagrant");
+    let bin = directory.join("bin");
     std::fs::create_dir_all(&bin).unwrap();
-    std::fs::write(folder.join("Vagrantfile"), "").unwrap();
+    std::fs::write(directory.join("Vagrantfile"), "").unwrap();
     let (mut status, mut config) = (String::new(), String::new());
     for machine in lab::machines(3) {
         let (name, key) = (&machine.name, lab().join("key"));
@@ -250,13 +252,13 @@ fn vagrant_machines() {
         .args(["--nemesis", "kill,partition", "--seed", "4"])
         .arg(short())
         .arg("--inventory")
-        .arg(&folder)
+        .arg(&directory)
         .env("PATH", path)
         .env("SHAKEDOWN_NETWORK", "10.77.0")
         .env("SHAKEDOWN_RUNS", lab().join("runs"))
         .output()
         .unwrap();
-    let text = said(&output);
+    let text = output_text(&output);
     assert!(output.status.success(), "{text}");
     assert!(text.contains("strata on vagrant (3 nodes)"), "{text}");
 }
@@ -267,10 +269,10 @@ fn a_controller_that_is_killed_leaves_nothing_within_a_minute() {
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn killed_controller() {
     let machines = lab::machines(3);
-    // What a first login leaves, such as folders of the system's own, is there before and after.
+    // Log in once first, so that files which the system creates at a first login are in both listings.
     let first = shakedown(&[
         "test",
         "--env",
@@ -284,7 +286,7 @@ fn killed_controller() {
     ])
     .output()
     .unwrap();
-    assert!(first.status.code().is_some(), "{}", said(&first));
+    assert!(first.status.code().is_some(), "{}", output_text(&first));
     let list = || Vec::from_iter(machines.iter().map(Machine::listing));
     let before = list();
     let spec = lab().join("three.yaml");
@@ -304,7 +306,7 @@ fn killed_controller() {
     run.wait().unwrap();
     let killed = Instant::now();
     assert_ne!(before, list());
-    // Nobody does anything: the agents notice that they are alone.
+    // No cleanup is requested: the agents must notice by themselves that the controller is gone.
     let mut after = list();
     while before != after && killed.elapsed() < Duration::from_secs(60) {
         std::thread::sleep(Duration::from_secs(1));
@@ -313,7 +315,7 @@ fn killed_controller() {
     assert_eq!(before, after);
     println!("nothing was left after {:?}", killed.elapsed());
     let healed = shakedown(&["heal", "--env", "ssh"]).output().unwrap();
-    assert!(healed.status.success(), "{}", said(&healed));
+    assert!(healed.status.success(), "{}", output_text(&healed));
 }
 
 fn await_fault(run: &mut Child) {
@@ -322,12 +324,12 @@ fn await_fault(run: &mut Child) {
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
-fn slow_a_run_goes_on_while_one_machine_can_not_be_reached() {
+fn slow_a_run_continues_while_one_machine_is_unreachable() {
     in_lab(3, "ssh::cut_connection");
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn cut_connection() {
     let mut run = shakedown(&[
         "test",
@@ -353,7 +355,7 @@ fn cut_connection() {
     std::thread::sleep(Duration::from_secs(30));
     lab::nft("delete table inet lab");
     let output = run.wait_with_output().unwrap();
-    let text = said(&output);
+    let text = output_text(&output);
     assert!(
         output
             .status
@@ -371,12 +373,12 @@ fn cut_connection() {
 }
 
 #[test]
-fn what_a_machine_lacks_is_said_by_name_before_anything_is_changed() {
+fn unmet_requirements_are_reported_before_any_machine_is_changed() {
     in_lab(3, "ssh::lacking");
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn lacking() {
     let n2 = &lab::machines(3)[1];
     let inventory = |second: &str| {
@@ -397,16 +399,16 @@ fn lacking() {
             .env_remove("SSH_AUTH_SOCK")
             .output()
             .unwrap();
-        let text = said(&output);
+        let text = output_text(&output);
         assert_eq!(output.status.code(), Some(255), "{text}");
         text
     };
-    let says = |second: &str, parts: &[&str]| {
+    let assert_error = |second: &str, parts: &[&str]| {
         let text = refused(second);
         for part in parts {
             assert!(text.contains(part), "{second}: no {part:?} in {text}");
         }
-        // Nothing was brought to any of them.
+        // Nothing was uploaded to any machine.
         for machine in lab::machines(3) {
             assert!(
                 !machine.has("/var/lib/shakedown"),
@@ -416,7 +418,7 @@ fn lacking() {
         }
     };
     let other = format!("{{host: 10.77.0.12, key: {}/other-key}}", lab().display());
-    says(
+    assert_error(
         &other,
         &[
             "n2 (root@10.77.0.12:22)",
@@ -430,40 +432,40 @@ fn lacking() {
     let n1_key = keys[0].split_once(' ').unwrap().1;
     std::fs::write(&strange, format!("10.77.0.12 {n1_key}\n")).unwrap();
     let changed = format!("{{host: 10.77.0.12, known_hosts: {}}}", strange.display());
-    says(
+    assert_error(
         &changed,
         &["n2 (", "its host key is not the one in", "ssh-keygen -f"],
     );
     std::fs::write(&strange, "").unwrap();
-    says(&changed, &["n2 (", "its host key is not in", "accept-new"]);
-    says(
+    assert_error(&changed, &["n2 (", "its host key is not in", "accept-new"]);
+    assert_error(
         "{host: 10.77.0.77}",
         &["n2 (root@10.77.0.77:22)", "can't be reached"],
     );
-    says(
+    assert_error(
         "{host: 10.77.0.12, port: 23}",
         &["n2 (root@10.77.0.12:23)", "can't be reached", "refused"],
     );
-    says(
+    assert_error(
         "{host: 10.77.0.12, user: plain}",
         &["n2 (plain@10.77.0.12:22)", "sudo", "NOPASSWD"],
     );
-    says(
+    assert_error(
         "{host: 10.77.0.12, user: plain, sudo: false}",
         &["n2 (plain@10.77.0.12:22)", "not as root"],
     );
     n2.run("mkdir -p /mnt/small && mount -t tmpfs -o size=8m tmpfs /mnt/small");
-    says(
+    assert_error(
         "{host: 10.77.0.12, dir: /mnt/small/shakedown}",
         &["n2 (", "MiB are free", "make room"],
     );
     n2.run("printf '#!/bin/sh\\necho $(($(/bin/date +%%s) + 3600))\\n' > /usr/local/sbin/date; chmod +x /usr/local/sbin/date");
-    says(
+    assert_error(
         "{host: 10.77.0.12}",
         &["n2 (", "s ahead of this one", "timedatectl"],
     );
     n2.run("rm /usr/local/sbin/date; mv $(command -v nft || echo /usr/sbin/nft) /root/nft");
-    says(
+    assert_error(
         "{host: 10.77.0.12}",
         &["n2 (", "it has no nft", "apt-get install nftables"],
     );

@@ -1,7 +1,7 @@
 //! Described stores on other machines.
 
 use super::lab::{self, in_lab, lab};
-use super::{SHAKEDOWN, said, shakedown, shakedown_of};
+use super::{SHAKEDOWN, output_text, shakedown, shakedown_of};
 use crate::crash_points::{BEFORE_RENAME, IN_RECOVERY, at};
 use crate::disk::{self, DISK_ERROR, POWER_LOSS};
 use crate::faults::can_have;
@@ -10,7 +10,7 @@ use crate::systems::store;
 use crate::tools::has;
 
 #[test]
-fn described_stores_come_to_machines_and_leave_nothing_there() {
+fn described_stores_run_on_machines_and_leave_nothing_there() {
     if has(&["python3"]) {
         in_lab(3, "ssh::stores::described_stores");
     }
@@ -24,7 +24,7 @@ fn disks_on_machines_give_the_same_verdicts() {
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn disk_verdicts() {
     for (settings, faults, exit_code) in [
         ("fsync: stop", &[DISK_ERROR, POWER_LOSS][..], 0),
@@ -43,7 +43,7 @@ fn crash_points_are_hit_on_machines() {
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn crash_point_verdicts() {
     let kill = at("kill", "matched", 1500, BEFORE_RENAME);
     let again = at("kill", "same", 1700, IN_RECOVERY);
@@ -61,7 +61,7 @@ fn a_power_loss_undoes_renames_on_machines() {
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn filesystem_verdict() {
     let spec = disk::spec("mistake: no-directory-sync", &[POWER_LOSS]);
     assert_verdict("rewrite", &spec.replacen('{', "{filesystem: posix, ", 1), 1);
@@ -75,7 +75,7 @@ fn a_store_on_a_machine_is_explored() {
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn exploration_verdict() {
     let spec = "{nodes: 1, rate: 100, clients: 4, prefill: 0B}";
     assert_exit_code(&["explore", "--for", "8s"], "checkpointer", spec, 0);
@@ -89,7 +89,7 @@ fn a_backup_of_one_machine_restores_all_of_them() {
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn backup_verdict() {
     let spec = "{nodes: 3, time: 5s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, quiet: 0s, \
                 settings: {backup.seconds: 1, backup.verify: last}, \
@@ -115,16 +115,21 @@ fn assert_exit_code(args: &[&str], toy: &str, spec: &str, exit_code: i32) {
         .arg(lab().join(system))
         .output()
         .unwrap();
-    assert_eq!(output.status.code(), Some(exit_code), "{}", said(&output));
+    assert_eq!(
+        output.status.code(),
+        Some(exit_code),
+        "{}",
+        output_text(&output)
+    );
 }
 
 #[test]
-#[ignore = "played in a lab"]
+#[ignore = "runs inside a lab"]
 fn described_stores() {
     let machines = lab::machines(3);
     let is_clean = || {
         for machine in &machines {
-            // The agent ends a moment after its last answer.
+            // The agent exits shortly after its last response.
             machine.run("for i in $(seq 100); do pgrep -f '[s]hakedown-agent' > /dev/null || break; sleep 0.1; done");
             assert_eq!(
                 machine.left() + &machine.run("pgrep -l 'server|python' || :"),
@@ -141,7 +146,7 @@ fn described_stores() {
     for machine in &machines[1..] {
         machine.run("rm -f /usr/bin/etcd /usr/local/bin/etcd");
     }
-    let refusal = said(&test("etcd"));
+    let refusal = output_text(&test("etcd"));
     for address in [12, 13] {
         let lack =
             format!("{address}:22): it has no etcd; as root there: apt-get install etcd-server");
@@ -151,12 +156,12 @@ fn described_stores() {
         );
     }
 
-    // Where the machines don't see them.
+    // Copy the files to a directory that the machines cannot see.
     for file in ["kv.yaml", "kv.py"] {
         std::fs::copy(store(file), lab().join(file)).unwrap();
     }
     let output = test(lab().join("kv.yaml").to_str().unwrap());
-    assert!(output.status.success(), "{}", said(&output));
+    assert!(output.status.success(), "{}", output_text(&output));
     is_clean();
 
     let Some(place) = images::with_etcd() else {

@@ -1,7 +1,7 @@
-//! Histories with and without a violation: made up by the generators of `gen-history`, and of every workload in
+//! Builds histories with and without a violation, using the generators of `gen-history` or by running a workload in
 //! virtual time.
 
-use super::spoil::{Wrong, spoil};
+use super::corrupt::{Corruption, corrupt};
 use crate::exit::{Failure, Result};
 use checker::generate::{self, Kind, Planted};
 use checker::history::Header;
@@ -13,75 +13,75 @@ use workloads::simulate::{Simulation, Store};
 /// Where a history comes from.
 #[derive(Clone, Debug)]
 pub enum Source {
-    /// What `gen-history` makes; `values`: how many different ones are written, 0: every one is new.
-    Made {
+    /// A generator of `gen-history`. `values` is the number of distinct written values; 0 makes every value unique.
+    Synthetic {
         kind: Kind,
         values: usize,
     },
     Workload(&'static str),
 }
 
-/// What is wrong with a history.
+/// The violation to put into a history.
 #[derive(Clone, Copy, Debug)]
 pub enum Violation {
     Planted(Planted),
-    Spoiled(Wrong),
+    Corrupted(Corruption),
 }
 
-/// Answers that are spoiled one after the other, until a checker objects.
-const ATTEMPTS: usize = 12;
-/// For each of them; no further ones are tried after as much time.
+/// Maximum number of responses to corrupt, one at a time, in search of one that a checker rejects.
+const MAX_ATTEMPTS: usize = 12;
+/// The checkers' budget for each attempt. Its time also limits the search as a whole.
 const BUDGET: Budget = Budget {
     time: Duration::from_secs(60),
     memory: 2 << 30,
 };
 
 impl Source {
-    /// One for every generator, with values that come again and with new ones only; and every workload.
+    /// Returns a source for every generator, with repeated and with unique values, and for every workload.
     pub fn all() -> Vec<Self> {
-        let made = Kind::ALL.into_iter().flat_map(|kind| {
+        let origin = Kind::ALL.into_iter().flat_map(|kind| {
             let values: &[usize] = match kind {
                 Kind::Bank | Kind::UniqueIds | Kind::Mutex | Kind::FencedLock => &[0],
                 Kind::ListAppend | Kind::RwRegister | Kind::Ledger | Kind::Semaphore(_) => &[0],
                 _ => &[0, 5],
             };
-            values.iter().map(move |values| Self::Made {
+            values.iter().map(move |values| Self::Synthetic {
                 kind,
                 values: *values,
             })
         });
         let workloads = workloads::ALL
             .iter()
-            // Nothing here spoils the answer of a watch.
+            // Responses to a watch cannot be corrupted yet.
             .filter(|known| known.name != "watch")
             .map(|known| Self::Workload(known.name));
-        made.chain(workloads).collect()
+        origin.chain(workloads).collect()
     }
 
     pub fn name(&self) -> String {
         match self {
-            Self::Made { kind, values: 0 } => format!("made {kind}, new values"),
-            Self::Made { kind, values } => format!("made {kind}, {values} values"),
+            Self::Synthetic { kind, values: 0 } => format!("made {kind}, new values"),
+            Self::Synthetic { kind, values } => format!("made {kind}, {values} values"),
             Self::Workload(name) => format!("workload {name}"),
         }
     }
 
     pub fn violations(&self) -> Vec<Violation> {
         match self {
-            Self::Made { kind, .. } => {
+            Self::Synthetic { kind, .. } => {
                 let plantable = kind.plantable().iter();
                 plantable
                     .map(|planted| Violation::Planted(*planted))
                     .collect()
             }
-            Self::Workload(_) => Wrong::ALL.map(Violation::Spoiled).to_vec(),
+            Self::Workload(_) => Corruption::ALL.map(Violation::Corrupted).to_vec(),
         }
     }
 
-    /// The history without a violation.
-    pub fn right(&self, operations: usize, clients: usize) -> Result<Right> {
+    /// Builds the history without a violation.
+    pub fn valid_history(&self, operations: usize, clients: usize) -> Result<ValidHistory> {
         match *self {
-            Self::Made { kind, values } => {
+            Self::Synthetic { kind, values } => {
                 let wanted = generate::History {
                     model: kind,
                     operations,
@@ -90,9 +90,9 @@ impl Source {
                     seed: 7,
                     ..generate::History::default()
                 };
-                Ok(Right {
+                Ok(ValidHistory {
                     history: wanted.generate().map_err(Failure::harness)?,
-                    made: Made::Generated(wanted),
+                    origin: Origin::Generated(wanted),
                 })
             }
             Self::Workload(name) => simulated(name, operations, clients),
@@ -101,26 +101,27 @@ impl Source {
 }
 
 /// A history without a violation.
-pub struct Right {
+pub struct ValidHistory {
     pub history: History,
-    made: Made,
+    origin: Origin,
 }
 
-enum Made {
+enum Origin {
     Generated(generate::History),
-    /// By this workload; its final reads begin at this position.
+    /// The name of the workload, and the index of the event at which its final reads begin.
     Simulated(&'static str, usize),
 }
 
-impl Right {
-    /// The same history with a violation. `place`: how much of it comes before. `None`: it has no place there.
-    pub fn violated(&self, violation: Violation, place: f64) -> Result<Option<History>> {
-        match (&self.made, violation) {
-            (Made::Generated(right), Violation::Planted(planted)) => {
-                planted_in(right, planted, place)
+impl ValidHistory {
+    /// Returns the same history with a violation after the fraction `position` of it, or `None` if the violation does
+    /// not fit there.
+    pub fn with_violation(&self, violation: Violation, position: f64) -> Result<Option<History>> {
+        match (&self.origin, violation) {
+            (Origin::Generated(valid_history), Violation::Planted(planted)) => {
+                planted_in(valid_history, planted, position)
             }
-            (Made::Simulated(name, finale_at), Violation::Spoiled(wrong)) => {
-                spoiled(name, &self.history, *finale_at, wrong, place)
+            (Origin::Simulated(name, final_reads_at), Violation::Corrupted(corruption)) => {
+                corrupted(name, &self.history, *final_reads_at, corruption, position)
             }
             _ => Ok(None),
         }
@@ -131,21 +132,25 @@ impl Violation {
     pub fn name(self) -> &'static str {
         match self {
             Self::Planted(planted) => planted.name(),
-            Self::Spoiled(wrong) => wrong.name(),
+            Self::Corrupted(corruption) => corruption.name(),
         }
     }
 }
 
-fn planted_in(right: &generate::History, planted: Planted, place: f64) -> Result<Option<History>> {
+fn planted_in(
+    valid_history: &generate::History,
+    planted: Planted,
+    position: f64,
+) -> Result<Option<History>> {
     let wanted = generate::History {
         planted: Some(planted),
-        ..right.clone()
+        ..valid_history.clone()
     };
     let mut history = History {
         header: Some(wanted.header()),
         ..History::default()
     };
-    let before = (wanted.operations as f64 * place) as usize;
+    let before = (wanted.operations as f64 * position) as usize;
     match wanted.stream_planting_after(before, |event| history.events.push(event)) {
         Ok(()) => Ok(Some(history)),
         Err(generate::CannotGenerate::NoPlace { .. }) => Ok(None),
@@ -153,8 +158,8 @@ fn planted_in(right: &generate::History, planted: Planted, place: f64) -> Result
     }
 }
 
-/// A run of a workload against the reference store, with its final reads, and where those begin.
-fn simulated(name: &'static str, operations: usize, clients: usize) -> Result<Right> {
+/// Runs a workload and its final reads against the reference store.
+fn simulated(name: &'static str, operations: usize, clients: usize) -> Result<ValidHistory> {
     let workload = workloads::by_name(name).map_err(Failure::harness)?;
     let simulation = Simulation {
         threads: clients as u64,
@@ -172,45 +177,45 @@ fn simulated(name: &'static str, operations: usize, clients: usize) -> Result<Ri
     };
     let mut main = Limit::new(operations as u64, workload.generator(simulation.seed));
     simulation.go_on(&mut store, &mut history, &mut main);
-    let finale_at = history.events.len();
-    let mut finale = workload.finale(simulation.seed);
-    simulation.go_on(&mut store, &mut history, &mut finale);
-    Ok(Right {
+    let final_reads_at = history.events.len();
+    let mut final_reads = workload.finale(simulation.seed);
+    simulation.go_on(&mut store, &mut history, &mut final_reads);
+    Ok(ValidHistory {
         history,
-        made: Made::Simulated(name, finale_at),
+        origin: Origin::Simulated(name, final_reads_at),
     })
 }
 
-/// The same run with one answer spoiled so that a checker objects. Some workloads are judged by their final reads alone:
-/// those are spoiled if nothing else is a violation.
-fn spoiled(
+/// Returns the history with one response corrupted so that a checker rejects it. Some workloads are checked only by
+/// their final reads, so the last attempt corrupts one of those.
+fn corrupted(
     name: &str,
-    right: &History,
-    finale_at: usize,
-    wrong: Wrong,
-    place: f64,
+    valid_history: &History,
+    final_reads_at: usize,
+    corruption: Corruption,
+    position: f64,
 ) -> Result<Option<History>> {
     let checkers = workloads::by_name(name)
         .map_err(Failure::harness)?
         .checkers();
-    let objects = |history: &History| {
+    let is_rejected = |history: &History| {
         checkers
             .iter()
             .any(|checker| checker.decide(history, BUDGET) == Validity::Invalid)
     };
-    let end = finale_at;
-    let mut from = ((end as f64 * place) as usize).min(end.saturating_sub(end / 50));
+    let end = final_reads_at;
+    let mut from = ((end as f64 * position) as usize).min(end.saturating_sub(end / 50));
     let began = Instant::now();
-    for attempt in 1..=ATTEMPTS {
-        if attempt == ATTEMPTS || began.elapsed() > BUDGET.time {
+    for attempt in 1..=MAX_ATTEMPTS {
+        if attempt == MAX_ATTEMPTS || began.elapsed() > BUDGET.time {
             from = from.max(end);
         }
-        let mut spoiled = right.clone();
-        let Some(at) = spoil(&mut spoiled, wrong, from) else {
+        let mut corrupted = valid_history.clone();
+        let Some(at) = corrupt(&mut corrupted, corruption, from) else {
             return Ok(None);
         };
-        if objects(&spoiled) {
-            return Ok(Some(spoiled));
+        if is_rejected(&corrupted) {
+            return Ok(Some(corrupted));
         }
         if from >= end {
             break;

@@ -1,10 +1,10 @@
-//! `shakedown bench planted`: what it costs to find one violation, beside the same history without it.
+//! `shakedown bench planted`: compares the cost of checking a history with and without one violation.
 //!
-//! Each history is written to a file and judged by `shakedown check` in a process of its own, as users do it: that
-//! process says how long it took and how much memory it held at the most.
+//! Each history is written to a file and checked by a separate `shakedown check` process, as a user would do it. That
+//! gives the elapsed time and the peak memory of each check.
 
+mod corrupt;
 mod histories;
-mod spoil;
 
 use self::histories::Source;
 use crate::exit::{Failure, Result, VALID};
@@ -19,24 +19,24 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 use tabled::builder::Builder;
 
-/// How much of a history comes before its violation.
-const PLACES: [(&str, f64); 3] = [("early", 0.02), ("middle", 0.5), ("end", 1.0)];
+/// Positions of the violation, as fractions of the history.
+const POSITIONS: [(&str, f64); 3] = [("early", 0.02), ("middle", 0.5), ("end", 1.0)];
 
 #[derive(Debug, Args)]
 pub struct BenchPlanted {
-    /// Operations of the histories
+    /// History lengths, in operations
     #[arg(long, value_delimiter = ',', default_values_t = [1_000usize, 10_000, 100_000])]
     pub sizes: Vec<usize>,
-    /// Only histories with one of these words in their names, such as `set` or `workload`
+    /// Only use histories whose name contains one of these words, such as `set` or `workload`
     #[arg(long, value_delimiter = ',', value_name = "WORD")]
     pub only: Vec<String>,
-    /// One violation in the middle of each history, instead of each kind early, in the middle and at the end
+    /// Plant one violation in the middle of each history, instead of every kind at three positions
     #[arg(long)]
     pub one: bool,
     /// Number of clients
     #[arg(long, default_value_t = 20)]
     pub clients: usize,
-    /// Have violations explained, too
+    /// Also explain the violations
     #[arg(long)]
     pub explain: bool,
     #[command(flatten)]
@@ -45,11 +45,11 @@ pub struct BenchPlanted {
     pub output: Output,
 }
 
-/// What judging a file took.
+/// The verdict and the cost of checking one file.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-struct Judged {
+struct CheckCost {
     valid: checker::Validity,
-    /// From the start of the process to its end.
+    /// Wall-clock time of the whole process.
     #[serde(default)]
     seconds: f64,
     memory_max: Option<u64>,
@@ -61,8 +61,8 @@ struct Row {
     operations: usize,
     violation: &'static str,
     place: &'static str,
-    without: Judged,
-    with: Judged,
+    without: CheckCost,
+    with: CheckCost,
 }
 
 pub fn run(args: &BenchPlanted) -> Result<u8> {
@@ -88,24 +88,24 @@ fn measure(args: &BenchPlanted, progress: &Progress) -> Result<Vec<Row>> {
                 "bench",
                 &format!("{}, {operations} operations", source.name()),
             );
-            let right = source.right(*operations, args.clients)?;
-            let without = judged(&right.history, args)?;
+            let valid_history = source.valid_history(*operations, args.clients)?;
+            let without = check_cost(&valid_history.history, args)?;
             let planted = source.violations().into_iter().flat_map(|violation| {
-                let places = PLACES
+                let positions = POSITIONS
                     .iter()
                     .filter(|(place, _)| !args.one || *place == "middle");
-                places.map(move |(place, share)| (violation, *place, *share))
+                positions.map(move |(place, fraction)| (violation, *place, *fraction))
             });
-            for (violation, place, share) in planted {
+            for (violation, place, fraction) in planted {
                 let what = format!(
                     "{}, {operations} operations, {} {place}",
                     source.name(),
                     violation.name()
                 );
                 progress.phase("bench", &what);
-                let wrong = right.violated(violation, share)?;
-                if let Some(wrong) = wrong {
-                    let with = judged(&wrong, args)?;
+                let invalid_history = valid_history.with_violation(violation, fraction)?;
+                if let Some(invalid_history) = invalid_history {
+                    let with = check_cost(&invalid_history, args)?;
                     rows.push(Row {
                         history: source.name(),
                         operations: *operations,
@@ -124,13 +124,13 @@ fn measure(args: &BenchPlanted, progress: &Progress) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Has a history judged in a process of its own. The file has no name: it is gone with its last reader, however this
-/// ends.
-fn judged(history: &History, args: &BenchPlanted) -> Result<Judged> {
+/// Checks a history in a child process. The file is unnamed, so it disappears with its last reader even after a crash.
+fn check_cost(history: &History, args: &BenchPlanted) -> Result<CheckCost> {
     let mut file = tempfile::tempfile()?;
-    let header = history.header.as_ref().ok_or_else(|| {
-        Failure::harness("a history that was made names the model that judges it")
-    })?;
+    let header = history
+        .header
+        .as_ref()
+        .ok_or_else(|| Failure::harness("the generated history has no header to name its model"))?;
     let mut writer = Writer::new(BufWriter::new(&mut file), header)?;
     for event in &history.events {
         writer.append(event)?;
@@ -147,9 +147,10 @@ fn judged(history: &History, args: &BenchPlanted) -> Result<Judged> {
     if let Some(memory) = &args.limits.check_memory {
         command.arg("--check-memory").arg(memory.to_string());
     }
-    let page = match args.explain {
-        true => Some(tempfile::NamedTempFile::with_suffix(".html")?),
-        false => None,
+    let page = if args.explain {
+        Some(tempfile::NamedTempFile::with_suffix(".html")?)
+    } else {
+        None
     };
     if let Some(page) = &page {
         command.arg("--explain").arg(page.path());
@@ -157,8 +158,11 @@ fn judged(history: &History, args: &BenchPlanted) -> Result<Judged> {
     let began = Instant::now();
     let output = command.stderr(Stdio::inherit()).output()?;
     let seconds = began.elapsed().as_secs_f64();
-    let judged: Judged = serde_json::from_slice(&output.stdout)?;
-    Ok(Judged { seconds, ..judged })
+    let check_cost: CheckCost = serde_json::from_slice(&output.stdout)?;
+    Ok(CheckCost {
+        seconds,
+        ..check_cost
+    })
 }
 
 fn table(rows: &[Row]) -> String {
@@ -178,7 +182,7 @@ fn table(rows: &[Row]) -> String {
     ]);
     for row in rows {
         let [with, without] = [&row.with, &row.without];
-        let memory = |judged: &Judged| judged.memory_max.unwrap_or_default();
+        let memory = |check_cost: &CheckCost| check_cost.memory_max.unwrap_or_default();
         let times = |a: f64, b: f64| format!("{:.1}x", a / b);
         table.push_record([
             row.history.clone(),
@@ -197,5 +201,5 @@ fn table(rows: &[Row]) -> String {
             times(memory(with) as f64, memory(without) as f64),
         ]);
     }
-    super::aligned(table, 5)
+    super::render_table(table, 5)
 }

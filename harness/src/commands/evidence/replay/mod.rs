@@ -1,4 +1,4 @@
-//! What `replay.py` needs to repeat a run without this program.
+//! Builds the files with which `replay.py` repeats a run without shakedown.
 //!
 //! The script either repeats the recorded requests and faults at their times, or follows a [`schedule`] under a load of its own.
 
@@ -50,7 +50,7 @@ fn description(case: &Case) -> Result<Value, String> {
             .is_some()
     };
     if ["image", "root"].iter().any(has) {
-        return Err("the script starts no images".into());
+        return Err("the script cannot start container images".into());
     }
     if store.shares_folder() || !store.server.jar.is_empty() {
         return Err(CANNOT_START.into());
@@ -74,13 +74,16 @@ fn recorded(case: &Case) -> Result<Value, String> {
         .iter()
         .find(|fault| !["kill", "pause"].contains(&&*fault.kind) && !fault.is_exit())
     {
-        return Err(format!("the script has no fault `{}`", other.kind));
+        return Err(format!(
+            "the script does not support the fault `{}`",
+            other.kind
+        ));
     }
     let mut workloads = spec.workloads.iter().flat_map(|names| names.split('+'));
     if let Some(other) =
         workloads.find(|name| !matches!(name.split(':').next(), Some("register" | "ledger")))
     {
-        return Err(format!("the script does not judge the workload `{other}`"));
+        return Err(format!("the script cannot check the workload `{other}`"));
     }
     if !invalid_checks(&case.results)
         .iter()
@@ -89,7 +92,7 @@ fn recorded(case: &Case) -> Result<Value, String> {
         return Err("the script does not look for this kind of violation".into());
     }
     if spec.background.is_some() || spec.upkeep == Some(true) {
-        return Err("the script has no background writes and no upkeep".into());
+        return Err("the script supports neither background writes nor maintenance tasks".into());
     }
     let invoked = case
         .history
@@ -97,13 +100,13 @@ fn recorded(case: &Case) -> Result<Value, String> {
         .iter()
         .filter(|event| event.phase == Phase::Invoke);
     let requests = invoked.map(|event| {
-        let asked: Value =
+        let request: Value =
             serde_json::from_str(&format!("{{{}}}", single::asked(&event.op))).unwrap_or_default();
         json!([
             event.time as f64 / 1e9,
             case.thread(event.process),
             case.node(event.process),
-            asked
+            request
         ])
     });
     let faults = case

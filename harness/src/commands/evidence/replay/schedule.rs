@@ -7,7 +7,7 @@ use nemesis::{Kind, PlannedFault, Target};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The checks whose violations the script can see.
+/// The checks whose violations the script can detect.
 const CHECKS: [&str; 4] = ["ledger", "replicas", "recovery", "crashes"];
 /// Time for a server to catch up, in addition to the time that it may take to start.
 const CATCH_UP_TIME: Duration = Duration::from_secs(30);
@@ -31,7 +31,7 @@ pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Valu
     let is_reduced = (case.finding.as_ref()).is_some_and(|merged| merged.finding.is_reproduced);
     if let Some(level) = spec.filesystem().filter(|_| is_reduced) {
         return Err(format!(
-            "the script cannot lose names, as the file system `{}` does",
+            "the script cannot undo directory operations, as the file system `{}` does",
             level.name()
         ));
     }
@@ -69,12 +69,17 @@ fn why_unsupported(fault: &PlannedFault) -> Option<String> {
         _ => false,
     };
     if !is_supported {
-        Some(format!("the script has no such fault as this `{kind}`"))
+        Some(format!(
+            "the script does not support this form of the fault `{kind}`"
+        ))
     } else if matches!(
         fault.target,
         Target::Minority | Target::Majority | Target::Helper(..)
     ) {
-        Some(format!("the script has no target `{}`", fault.target))
+        Some(format!(
+            "the script does not support the target `{}`",
+            fault.target
+        ))
     } else if fault.details.when.is_some() && !at_point || !fault.settings.is_empty() {
         Some("the script neither waits for a status nor changes settings".into())
     } else {

@@ -9,7 +9,7 @@ use systems::described::{Description, shipped};
 
 /// Settings that give the client port of a shipped store, without dashes, dots, underscores and the store's name.
 const PORT_SETTINGS: [&str; 4] = ["port", "portnumber", "listenclienturls", "httpaddr"];
-/// Parts of settings with which the requests of a shipped store may not work.
+/// Substrings of the settings that may make a shipped store's requests fail.
 const OBSTACLES: [&str; 8] = [
     "requirepass",
     "password",
@@ -27,7 +27,8 @@ pub struct Client {
     pub requests: String,
 }
 
-/// Adds the requests that a shipped description makes of the same store to `server`. `files`: the texts of mounted files.
+/// Copies the requests from the shipped description of the same store into `server`. `files` are the contents of
+/// mounted files.
 pub fn describe(
     servers: &[Service],
     files: &[&str],
@@ -40,7 +41,7 @@ pub fn describe(
         .find(|known| known.client.is_none() && known.system.split('-').next() == Some(store));
     let port = port(servers, files, known.map(|known| known.port), notes);
     let Some(known) = known else {
-        notes.push("`port` and `operations` are guesses: say how clients talk to this store, and add `server.ready`".into());
+        notes.push("`port` and `operations` are guesses: describe how clients talk to this store, and add `server.ready`".into());
         let start = super::super::START;
         let requests = start[start.find("# One request for each").unwrap_or_default()..].to_owned();
         return Ok(Client { port, requests });
@@ -97,7 +98,7 @@ fn key(name: &str, store: &str) -> String {
     key.strip_prefix(store).unwrap_or(&key).to_owned()
 }
 
-/// Prefers the port that the servers are told to use, then the store's usual one, then the first that they declare.
+/// Chooses the client port: the configured one, else the store's default, else the first that the servers declare.
 fn port(servers: &[Service], files: &[&str], usual: Option<u16>, notes: &mut Vec<String>) -> u16 {
     let names = if usual.is_some() {
         &PORT_SETTINGS[..]
@@ -157,9 +158,9 @@ fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<Str
     let known: Value =
         serde_yaml::from_str(&known.text.replace("\"{target}\"", "\"{target.id}\""))?;
     for field in ["form", "ready", "status", "transfer"] {
-        let asks = list(&known["server"][field]);
-        // Another port is that of a helper.
-        if !asks.is_empty() && asks.iter().all(|ask| ask["port"].is_null()) {
+        let steps = list(&known["server"][field]);
+        // A request to another port is for a helper process.
+        if !steps.is_empty() && steps.iter().all(|step| step["port"].is_null()) {
             put(server, field, known["server"][field].clone());
         }
     }

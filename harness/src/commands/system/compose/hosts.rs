@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 /// Names by which a container or its clients reach the machine that publishes its ports.
 const DOCKER_HOST: [&str; 3] = ["localhost", "127.0.0.1", "host.docker.internal"];
 
-/// A piece of an argument or a variable. Servers are counted from 0.
+/// A token of an argument or a variable. Servers are indexed from 0.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Part {
     /// A run of digits, a run of letters, or one other character.
@@ -125,7 +125,7 @@ pub fn add_implicit_names(servers: &mut [Service], files: &[&str]) {
         .map(String::as_str)
         .chain(files.iter().copied())
     {
-        // NAME.NETWORK resolves too. A port tells it from a file name.
+        // NAME.NETWORK resolves too. The port that follows distinguishes it from a file name.
         let hosts = text
             .split(':')
             .tuple_windows()
@@ -252,7 +252,7 @@ fn published(
     (is_for_others || found.0 == index && found.1 != port).then_some(found)
 }
 
-/// Notes what the servers expect of the network and of other services, and will not find.
+/// Adds notes on the network features and services that the servers expect but will not have.
 pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
     let Roles { servers, others } = roles;
     let in_files: HashSet<&str> = files.iter().flat_map(|text| words(text)).collect();

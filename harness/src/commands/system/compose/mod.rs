@@ -34,11 +34,11 @@ pub struct Draft {
     pub text: String,
     /// The services that became nodes.
     pub servers: Vec<String>,
-    /// What the user has to check. The text begins with them too.
+    /// Points that the user has to check. They also appear as comments at the top of `text`.
     pub notes: Vec<String>,
 }
 
-/// Returns the description for a file at `to`. `wanted`: the services that are servers, if the user has named them.
+/// Returns the description to be written to `to`. `wanted` lists the server services, if the user has named them.
 pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft> {
     let in_file = |error: String| format!("{}: {error}", compose.display());
     let mut notes = Vec::new();
@@ -111,7 +111,8 @@ fn image(servers: &[Service], notes: &mut Vec<String>) -> Result<String> {
     match image {
         _ if is_built => {
             notes.push(
-                "the image is one to build: do that, then `docker save -o image.tar NAME`".into(),
+                "the image must be built: build it, then run `docker save -o image.tar NAME`"
+                    .into(),
             );
             Ok("./image.tar".into())
         }
@@ -283,7 +284,7 @@ fn distribute(field: &str, mut values: Vec<Value>, common: &mut Mapping, own: &m
     }
 }
 
-/// Does the same for each entry of a field that is a map.
+/// Like [`distribute`], for each entry of a field that is a map.
 fn distribute_entries(
     field: &str,
     maps: &[BTreeMap<String, String>],

@@ -1,6 +1,7 @@
 //! Translates volumes, bind mounts, configs and secrets.
 //!
-//! Data must start empty and lie below `{data}`, where disk faults hit them. Configuration is copied to each node.
+//! Data must start empty and be stored under `{data}`, where disk faults reach it. Configuration is copied to each
+//! node.
 
 use super::hosts::escaped;
 use super::project::Project;
@@ -19,11 +20,11 @@ const MAX_SEARCHED_FILES: usize = 1000;
 
 #[derive(Default)]
 pub struct Mounts {
-    /// For each server, templates by their paths in the container.
+    /// For each server, the templates of its mount sources, keyed by path in the container.
     pub of_servers: Vec<BTreeMap<String, String>>,
     /// Templates for `server.files`.
     pub files: BTreeMap<String, String>,
-    /// The texts of the mounted files.
+    /// The contents of the mounted files.
     pub texts: Vec<String>,
     /// Whether something is mounted that could name servers unnoticed, such as a certificate.
     pub has_unsearchable: bool,
@@ -36,7 +37,7 @@ struct Translator<'a> {
     directory: &'a Path,
     mounts: Mounts,
     searched: BTreeSet<PathBuf>,
-    /// Notes that contain `{}`, each with what belongs there.
+    /// Note templates, each with the subjects that replace its `{}`.
     notes: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -99,7 +100,7 @@ impl Translator<'_> {
                 if self.roles.servers.iter().filter(uses).count() == 1 {
                     return Some(data);
                 }
-                self.note("the servers share these volumes: {}; they lie in {shared}, which works only on one machine and which faults of a single node's disk do not hit", name);
+                self.note("the servers share these volumes: {}; they are stored in {shared}, which works only on one machine and which faults of a single node's disk do not hit", name);
                 Some(format!("{{shared}}/{}", escaped(&name.replace('/', "-"))))
             }
             Mount::Bind {
@@ -165,7 +166,7 @@ impl Translator<'_> {
             && (looks_like_data || !is_common || !source.exists());
         if is_data {
             self.note(
-                "these directories are taken for data, so each node starts with an empty one: {}",
+                "these directories are treated as data, so each node starts with an empty one: {}",
                 &shown,
             );
             if users > 1 {
@@ -219,7 +220,7 @@ impl Translator<'_> {
         self.mounts.texts.push(text);
     }
 
-    /// Notes settings such as `--data-dir=/tmp/db` that lead outside all data mounts.
+    /// Adds a note for settings such as `--data-dir=/tmp/db` that point outside all data mounts.
     fn note_data_outside(&mut self, server: &Service, mounts: &BTreeMap<String, String>) {
         let volumes = Vec::from_iter(
             mounts
@@ -255,7 +256,7 @@ impl Translator<'_> {
                     .any(|volume| Path::new(path).starts_with(volume))
             {
                 is_named = true;
-                let note = "data seem to lie outside every volume: {}; unless the image declares one there, add it to `server.mounts` as {data}, or power losses and disk faults miss the data";
+                let note = "the data seems to be outside every volume: {}; unless the image declares one there, add it to `server.mounts` as {data}, or power losses and disk faults miss the data";
                 self.note(note, format!("{name} is {path}"));
             }
         }

@@ -18,7 +18,7 @@ const MAX_BYTES: usize = 16 << 20;
 const MAX_DEPTH: usize = 20;
 /// Maximum number of services. Their names are compared with each other.
 const MAX_SERVICES: usize = 1000;
-/// The least that reading a file costs, so that the budget also limits the number of reads.
+/// Minimum cost of reading a file, so that the budget also limits the number of reads.
 const MIN_FILE_BYTES: usize = 4096;
 /// The key under which a service lists the variables that it uses although they are unset.
 pub const UNSET: &str = "x-unset-variables";

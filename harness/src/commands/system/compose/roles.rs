@@ -17,7 +17,7 @@ const JOBS: [&str; 7] = [
     "cli",
     "sentinel",
 ];
-/// Programs that say nothing about the role of a service.
+/// Programs that do not indicate the role of a service.
 const WRAPPERS: [&str; 6] = ["sh", "bash", "ash", "env", "tini", "dumb-init"];
 
 /// Maximum number of servers. Their mounts and names are compared with each other.
@@ -38,7 +38,7 @@ pub fn names<'a>(services: impl IntoIterator<Item = &'a Service>, separator: &st
         .join(separator)
 }
 
-/// `wanted`: the servers, if the user has named them.
+/// Separates the servers from the other services. `wanted` lists the servers, if the user has named them.
 pub fn choose(project: &Project, wanted: &[String], notes: &mut Vec<String>) -> Result<Roles> {
     let all = &project.services;
     if let Some(unknown) = wanted

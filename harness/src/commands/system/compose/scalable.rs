@@ -9,7 +9,7 @@ use itertools::Itertools;
 use serde_yaml::{Mapping, Value};
 use std::collections::HashSet;
 
-/// What can stand between the members of a list.
+/// Possible separators between the members of a list.
 const JOINS: [&str; 3] = [",", ";", " "];
 
 pub struct Scalable {
@@ -24,7 +24,7 @@ pub struct Scalable {
 /// A server's index, and one of its texts or a member of a list that stands for it.
 type Row<'a> = (usize, &'a [Part]);
 
-/// `files`: the texts of all mounted files.
+/// Returns a template that fits all servers, if there is one. `files` are the contents of all mounted files.
 pub fn find(
     servers: &[Service],
     launches: &[Launch<Vec<Part>>],
@@ -45,7 +45,7 @@ pub fn find(
             });
             HashSet::<usize>::from_iter(indexes)
         };
-        // With a single follower, its number could not be told from a constant.
+        // With a single follower, its number could not be distinguished from a constant.
         let is_star = servers.len() > 2
             && mentions(&launches[0]).iter().all(|index| *index == 0)
             && mentions(&launches[1]).contains(&0);

@@ -22,14 +22,14 @@ pub struct Service {
     /// The field `build`, or null.
     pub build: Value,
     pub hostname: Option<String>,
-    /// Every name by which other services reach it, its own first.
+    /// All names by which other services reach this one, starting with the service name.
     pub names: Vec<String>,
     pub addresses: Vec<String>,
     pub entrypoint: Option<Vec<String>>,
     pub command: Option<Vec<String>>,
     pub environment: BTreeMap<String, String>,
     pub ports: Vec<Port>,
-    /// By their paths in the container.
+    /// Mounts, keyed by path in the container.
     pub mounts: BTreeMap<String, Mount>,
     pub is_ordinary_user: bool,
     pub network_mode: Option<String>,
@@ -45,7 +45,7 @@ pub struct Service {
 
 #[derive(Clone, Copy)]
 pub struct Port {
-    /// On the host.
+    /// The port on the host.
     pub published: Option<u16>,
     pub target: u16,
 }
@@ -62,7 +62,7 @@ pub enum Mount {
     },
     /// A config or secret that is written in the Compose file.
     Inline { name: String, content: String },
-    /// Something that has no equivalent, in words.
+    /// A mount that has no equivalent, with a description for the user.
     Unsupported(String),
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 use tempfile::TempDir;
 
-/// A description that can be read, and its notes.
+/// A description that parses, and its notes.
 #[derive(Debug)]
 struct Translated {
     yaml: Value,
@@ -107,7 +107,7 @@ fn servers_that_differ_only_in_name_number_and_address_get_one_template() {
     let windows = format!("\u{feff}{}", compose.replace('\n', "\r\n"));
     assert_eq!(translate(&windows, &files).yaml, db.yaml);
 
-    // The file could not follow a change of names.
+    // Renaming the servers would leave a stale name in the file.
     let named = translate(&compose, &[("db.conf", "leader = db-2")]);
     assert!(!named.is_scalable() && named.start(1).contains("--name db-2"));
     assert_eq!(named.variable(1, "AT"), "{nodes.2.addr}:1");
@@ -326,7 +326,7 @@ fn the_override_file_is_merged() {
 }
 
 #[test]
-fn a_known_store_gets_its_operations_on_the_port_that_it_is_told_to_use() {
+fn a_known_store_gets_its_operations_on_its_configured_port() {
     for (fields, port) in [
         ("image: redis", 6379),
         ("image: redis, command: redis-server --port 7000", 7000),
@@ -413,7 +413,7 @@ fn one_image_can_have_several_roles() {
 }
 
 #[test]
-fn what_cannot_be_described_is_refused_with_its_cause() {
+fn an_untranslatable_file_is_rejected_with_the_cause() {
     for (compose, cause) in [
         ("- a", "no `services`"),
         ("services: {a: 1}", "neither `image` nor `build`"),

@@ -64,7 +64,7 @@ fn a_backup_must_have_what_was_acknowledged_before_it_and_nothing_from_after_it(
 }
 
 #[test]
-fn keys_from_different_moments_are_no_cut_unless_the_store_promises_no_more() {
+fn keys_from_different_moments_are_invalid_only_in_a_point_in_time_backup() {
     assert_eq!(
         violation(&[1, 2], &[1, 2, 3, 4], 4),
         "is not a consistent cut: it has 4 of key 3, which was invoked at 4.600 s, but lacks 3 of key 1, which had been \
@@ -80,7 +80,7 @@ fn keys_from_different_moments_are_no_cut_unless_the_store_promises_no_more() {
 }
 
 #[test]
-fn contents_that_nobody_wrote_like_that_are_refused() {
+fn contents_that_no_write_explains_are_invalid() {
     assert_eq!(violation(&[1, 2, 2], &[1, 2], 2), "has 2 in list 1 twice");
     assert_eq!(
         violation(&[2, 1], &[1, 2], 2),
@@ -91,7 +91,7 @@ fn contents_that_nobody_wrote_like_that_are_refused() {
 }
 
 #[test]
-fn what_an_earlier_restore_has_lost_is_neither_missed_nor_lost_again() {
+fn writes_lost_by_an_earlier_restore_are_not_counted_again() {
     let lost = 2 * SECOND..4 * SECOND;
     let writes = writes().after_losses(&[lost]);
     let cut = writes.cut(&contents(&[1, 4], &[1, 4], 4));

@@ -1,4 +1,4 @@
-//! When a server is certain not to recover, what speaks against blaming the store for it, and how it is described.
+//! Decides when a server is certain not to recover, rules out causes outside the store, and describes the failure.
 
 use super::{Monitor, Server, TIME_WAIT};
 use crate::exit::Result;
@@ -18,7 +18,7 @@ const MIN_FAILED_STARTS: usize = 3;
 
 impl Monitor<'_> {
     /// Records the servers that are certain not to recover, and returns whether there are any.
-    pub(super) async fn convict(&self, now: u64, cluster: &Cluster) -> Result<bool> {
+    pub(super) async fn record_failures(&self, now: u64, cluster: &Cluster) -> Result<bool> {
         let mut is_certain = false;
         for server in &self.servers {
             is_certain = is_certain

@@ -1,4 +1,4 @@
-//! What the description of a system changes in a spec, and what it rules out.
+//! Adapts a spec to the description of its system, and rejects what the description rules out.
 
 use super::{Span, Spec};
 use crate::exit::{Failure, Result};
@@ -6,14 +6,14 @@ use nemesis::PlannedFault;
 use std::time::Duration;
 use systems::described::Description;
 
-/// What a spec allows between two probes.
-const PROBES_APART: Duration = Duration::from_secs(10);
+/// Maximum probe interval that a spec allows.
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Spec {
-    /// With the `defaults` of a system's description, for flags to be applied to.
+    /// Applies the `defaults` of a system's description. Flags are applied afterwards.
     pub fn with_defaults_of(self, system: Option<&str>) -> Result<Self> {
         let system = system.unwrap_or_default();
-        // What is wrong with the system is said when the run is checked.
+        // An invalid system is reported later, when the run is validated.
         let Ok(Some(description)) = systems::registry::described(system) else {
             return Ok(self);
         };
@@ -27,14 +27,16 @@ impl Spec {
         Ok(spec)
     }
 
-    /// Gives a slow store its time, and refuses faults at helpers that it does not have.
-    pub(crate) fn fit(&mut self, description: Option<&Description>) -> Result<()> {
+    /// Lengthens the probe interval and the timeout for a slow store, and rejects faults that target unknown helper
+    /// processes.
+    pub(crate) fn adapt_to(&mut self, description: Option<&Description>) -> Result<()> {
         if let Some(late) = description.and_then(|description| description.server.late_after) {
-            // A kept connection to each node carries one probe at a time: more would queue up, and all be late.
-            let apart = (late.0.as_millis() as u64).div_ceil(self.nodes.max(1) as u64);
-            self.probe_every = self
-                .probe_every
-                .max(Span(Duration::from_millis(apart).min(PROBES_APART)));
+            // Each persistent connection carries one probe at a time. More frequent probes would queue up and all be
+            // late.
+            let interval_ms = (late.0.as_millis() as u64).div_ceil(self.nodes.max(1) as u64);
+            self.probe_every = self.probe_every.max(Span(
+                Duration::from_millis(interval_ms).min(MAX_PROBE_INTERVAL),
+            ));
             if self.deadline == Self::default().deadline {
                 self.deadline = self.deadline.max(Span(2 * late.0));
             }
@@ -50,9 +52,10 @@ impl Spec {
         let Some(name) = named.find(|name| !helpers.contains(name)) else {
             return Ok(());
         };
-        let known = match helpers.is_empty() {
-            true => "it has none".to_owned(),
-            false => format!("known: {}", helpers.join(", ")),
+        let known = if helpers.is_empty() {
+            "it has none".to_owned()
+        } else {
+            format!("known: {}", helpers.join(", "))
         };
         Err(Failure::usage(format!(
             "schedule: {} has no helper `{name}`; {known}",
@@ -72,7 +75,7 @@ mod tests {
                 .with_defaults_of(Some(&description.system))
                 .unwrap();
             assert_eq!(spec == Spec::default(), description.defaults.is_empty());
-            spec.fit(Some(description)).unwrap();
+            spec.adapt_to(Some(description)).unwrap();
             spec.validate().unwrap();
             let plan = crate::run::prepare::plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();
             plan.check().unwrap();
