@@ -1,5 +1,5 @@
-//! `strata bench archive`: bytes that a small change costs in an archive, and how fast a restore is beside a download of the
-//! same objects.
+//! `strata bench archive`: measures how many bytes a small change adds to an archive, and compares a restore with a
+//! plain download of the same objects.
 
 use super::engine::Engine;
 use super::report::{Report, Samples, named};
@@ -27,14 +27,14 @@ pub struct Archive {
     /// Size of the state in MiB
     #[arg(long, default_value_t = 1024)]
     mib: u64,
-    /// Part of the pages that change, in percent
+    /// Percentage of the pages to change
     #[arg(long, default_value_t = 1.0)]
     percent: f64,
     #[arg(long, default_value_t = 5)]
     repeats: u64,
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// Where to, as `strata serve --archive` names it; must be empty. Absent: a folder that is removed afterwards
+    /// Archive location, as for `strata serve --archive`; must be empty [default: a temporary directory]
     #[arg(long, value_name = "URL")]
     archive: Option<String>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ impl Archive {
         let mut ratios = Samples::default();
         for repeat in 0..=self.repeats {
             let mut rates = [0.0; 2];
-            // In turns, so that neither always finds what the other one left.
+            // Alternate the order, so that neither always benefits from the other's warm caches.
             for at in if repeat % 2 == 0 { [0, 1] } else { [1, 0] } {
                 let what = ["download", "restore"][at];
                 let dir = scratch.path().join(format!("{what}-{repeat}"));
@@ -71,7 +71,7 @@ impl Archive {
                 let seconds = began.elapsed().as_secs_f64();
                 let bytes = read_all(&dir)?;
                 std::fs::remove_dir_all(&dir)?;
-                // The first of each warms the cache.
+                // The first repetition only warms the cache.
                 if repeat > 0 {
                     rates[at] = tell(&mut report, what, bytes, seconds);
                 }
@@ -81,11 +81,11 @@ impl Archive {
             }
         }
         report.result("rate of a restore over that of a download", ratios);
-        report.note("both write files and sync them; a restore verifies every object besides");
+        report.note("both write files and sync them; a restore also verifies every object");
         Ok(report)
     }
 
-    /// Archives a state, changes a part of it, and archives it again; what the change cost.
+    /// Archives a state, changes part of it, and archives it again. Returns the bytes archived per changed byte.
     fn fill(&self, objects: Arc<dyn Objects>, report: &mut Report) -> Result<Samples> {
         let claim = Claim {
             cluster: ClusterId(1),
@@ -120,7 +120,7 @@ impl Archive {
     }
 }
 
-/// Returns the rate in MB/s.
+/// Adds a run to the report, and returns its rate in MB/s.
 fn tell(report: &mut Report, what: &str, bytes: u64, seconds: f64) -> f64 {
     let megabytes = bytes as f64 / 1e6;
     let rate = megabytes / seconds;
@@ -128,7 +128,7 @@ fn tell(report: &mut Report, what: &str, bytes: u64, seconds: f64) -> f64 {
     rate
 }
 
-/// Fetches the same objects as a restore, and does nothing with them but writing them down.
+/// Downloads the same objects as a restore, but only writes them to disk.
 fn download(objects: &dyn Objects, dir: &Path) -> Result<()> {
     std::fs::create_dir_all(dir)?;
     let checkpoints = Shard::of(ClusterId(1), FIRST_SHARD).checkpoints();

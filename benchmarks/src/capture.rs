@@ -1,4 +1,4 @@
-//! `strata bench capture`: how long taking a capture stops the machine, at several sizes of the state.
+//! `strata bench capture`: measures how long capturing a snapshot pauses the state machine, for several state sizes.
 
 use super::Common;
 use super::engine::Engine;
@@ -34,7 +34,7 @@ impl Capture {
         for &mib in &self.mib {
             let mut engine = Engine::filled(mib, self.value_bytes);
             let (mut pauses, mut writes) = (Histogram::new(3)?, Histogram::new(3)?);
-            // The one before is held, as a checkpoint under way would.
+            // Hold the previous capture, as a checkpoint in progress would.
             let mut held = engine.machine.capture();
             for _ in 0..self.captures {
                 for _ in 0..self.writes {
@@ -69,6 +69,6 @@ impl Capture {
 }
 
 fn record(histogram: &mut Histogram<u64>, began: Instant) {
-    // A histogram that resizes itself takes any value.
+    // Recording cannot fail, because the histogram resizes itself.
     let _ = histogram.record(began.elapsed().as_nanos() as u64);
 }

@@ -1,8 +1,8 @@
-//! `strata bench checkpoint`: what a checkpoint costs those who write meanwhile.
+//! `strata bench checkpoint`: measures how much a checkpoint slows down concurrent writes.
 //!
-//! One server without replication, filled before; each run begins from a copy of that state. Writers put random
-//! existing keys all the time: first undisturbed, then while a checkpoint is written, then undisturbed again. What is
-//! retained is the rate during the checkpoint over the rate before and after it.
+//! It uses one preloaded server without replication, and each run starts from a copy of that state. Writers
+//! continuously put random existing keys before, during and after a checkpoint. The retained throughput is the rate
+//! during the checkpoint divided by the rate before and after it.
 
 use super::client::Protocol;
 use super::load::{Keys, Load, Phase};
@@ -20,30 +20,30 @@ const WARM_UP: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub struct Checkpoint {
-    /// Values in the store before anything is measured
+    /// Size of the preloaded values in MiB
     #[arg(long, default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..))]
     state_mib: u64,
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// Divide the keys of strata into so many shards, of which each writes a checkpoint
+    /// Number of strata shards, each of which writes a checkpoint
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64))]
     shards: u64,
-    /// Closed-loop clients, each with a connection of its own
+    /// Number of closed-loop clients, each with its own connection
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     clients: u64,
-    /// Undisturbed, before and again after the checkpoint
+    /// Seconds to measure before and again after the checkpoint
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// always, interval=1s or never; for Redis: appendfsync always, everysec or no
+    /// Sync policy: always, interval=1s or never (for Redis: appendfsync always, everysec or no)
     #[arg(long, default_value = "always")]
     sync: String,
-    /// Capture strategies to compare: `cow`, `dirty-flush`, `stop`, or `default` for the server's own
+    /// Capture strategies to compare: `cow`, `dirty-flush`, `stop`, or `default` for the server's default
     #[arg(long, value_delimiter = ',', default_value = "cow,dirty-flush,stop")]
     capture: Vec<String>,
-    /// Measure this store too, turn by turn
+    /// Also measure this store, in alternating runs
     #[arg(long, value_enum)]
     against: Option<Peer>,
-    /// Runs of each system
+    /// Number of runs per system
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     repeats: u64,
     #[command(flatten)]
@@ -58,7 +58,7 @@ pub(super) enum Peer {
 struct System {
     name: String,
     protocol: Protocol,
-    /// The filled state, to be copied.
+    /// The preloaded data directory, which is copied for each run.
     base: PathBuf,
     /// Arguments of the server.
     args: Vec<String>,
@@ -106,12 +106,12 @@ impl Checkpoint {
             let what = format!("retained, {} over {}", systems[0].name, system.name);
             report.result(what, retained[0].over(&retained[at]));
         }
-        report.note("closed loop: a stall shows in puts/s and in the maximum, hardly in p99");
+        report.note("closed loop: a stall shows in puts/s and in the maximum, but barely in p99");
         report.note("clients and server share the cores of this machine");
         Ok(report)
     }
 
-    /// Fills one state for strata, one for Redis if asked for.
+    /// Preloads a data directory for strata, and one for Redis if requested.
     async fn systems(
         &self,
         scratch: &Scratch,
@@ -124,7 +124,7 @@ impl Checkpoint {
             ("never", _) => "no",
             (_, None) => "",
             (_, Some(_)) => {
-                let text = "Redis has an equal of --sync always, interval=1s and never only";
+                let text = "to compare with Redis, --sync must be always, interval=1s or never";
                 return Err(usage(text));
             }
         };
@@ -136,7 +136,7 @@ impl Checkpoint {
         let shards = state.shard_args(self.shards);
         match self.shards {
             1 => state.store(&base.join("n1"), state.keys, 1)?,
-            // Of several shards no folder can be made without a server.
+            // A sharded data directory can only be created by a running server.
             _ => {
                 let args: Vec<&str> = shards.iter().map(String::as_str).collect();
                 fill(server::lone(&base, "never", &args)?, state).await?;
@@ -212,7 +212,7 @@ impl Checkpoint {
         tokio::time::sleep(undisturbed).await;
         let phases: Result<[Phase; 4], _> = running.finish().await?.try_into();
         let Ok([_, before, during, after]) = phases else {
-            unreachable!("four phases were announced and begun");
+            unreachable!("four phases were configured and started");
         };
         let without_s = (before.elapsed + after.elapsed).as_secs_f64();
         let without = (before.puts() + after.puts()) as f64 / without_s;
@@ -225,7 +225,8 @@ impl Checkpoint {
             "p99 ms during": during.quantile_ms(0.99),
             "max ms during": during.max_ms(),
             "during s": during.elapsed.as_secs_f64(),
-            // Undisturbed writing that the checkpoint cost: a short halt against a long slowness.
+            // Seconds of full throughput lost to the checkpoint. This makes a short pause comparable with a long
+            // slowdown.
             "lost s": during.elapsed.as_secs_f64() * (1.0 - retained),
             "MiB written": bytes >> 20,
             "pause us": pause_us,
@@ -234,7 +235,7 @@ impl Checkpoint {
     }
 }
 
-/// Leaves the whole state in a checkpoint, or in the base of an append-only file.
+/// Loads the state, and persists all of it in a checkpoint or in the base of an append-only file.
 async fn fill(mut server: Server, state: &State) -> Result<()> {
     server.start(server::READY).await?;
     state.fill(&server, 0, state.keys).await?;
@@ -242,7 +243,7 @@ async fn fill(mut server: Server, state: &State) -> Result<()> {
     server.stop().await
 }
 
-/// Bytes of the image and the time of the fork.
+/// Runs BGSAVE, and returns the size of the RDB file and the fork time in microseconds.
 async fn save_redis(server: &Server) -> Result<(u64, Option<f64>)> {
     let mut connection = server.connect().await?;
     let (busy, status) = (["rdb_bgsave_in_progress"], "rdb_last_bgsave_status");

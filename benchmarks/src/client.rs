@@ -1,4 +1,4 @@
-//! One client of any of the systems: opens, puts, gets.
+//! A minimal put and get client for each of the measured systems.
 
 use super::{resp, unexpected};
 use anyhow::{Context, Result, bail};
@@ -39,7 +39,7 @@ impl Client {
         })
     }
 
-    /// Another client on the same connection, where many requests can be under way on one.
+    /// Returns another client on the same connection, if the protocol supports multiplexing.
     pub fn share(&self) -> Option<Self> {
         match self {
             #[cfg(feature = "etcd-grpc")]
@@ -48,7 +48,7 @@ impl Client {
         }
     }
 
-    /// Puts, and returns once that is acknowledged. Keys and values need no escapes.
+    /// Puts a value, and waits for the acknowledgement. Keys and values must not need escaping.
     pub async fn put(&mut self, key: &str, value: &str) -> Result<()> {
         let (status, answer) = match self {
             Client::Strata(connection) => {
@@ -70,7 +70,7 @@ impl Client {
         Err(unexpected("put", String::from_utf8_lossy(&answer)))
     }
 
-    /// The value of a key, or that there is none. For strata and Redis; etcd is only written to.
+    /// Returns the value of a key, if it exists. Supported for strata and Redis only.
     pub async fn get(&mut self, key: &str) -> Result<Option<String>> {
         let unexpected = |answer: &str| unexpected(format!("get {key}"), answer);
         match self {
@@ -89,16 +89,16 @@ impl Client {
                 }
                 other => Err(unexpected(&format!("{other:?}"))),
             },
-            _ => Err(unexpected("etcd is only written to here")),
+            _ => Err(unexpected("reads are not implemented for etcd")),
         }
     }
 }
 
-/// One that is kept, for [`super::http`] or [`resp`].
+/// A persistent connection for [`super::http`] or [`resp`].
 pub struct Connection {
     pub addr: SocketAddr,
     pub stream: BufReader<TcpStream>,
-    /// What is to be sent next; kept for its memory.
+    /// The buffer for the next request, which is reused to avoid allocations.
     pub request: Vec<u8>,
 }
 
@@ -119,7 +119,7 @@ pub async fn connect(addr: SocketAddr) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// What a system answers, unless that takes longer than `patience`.
+/// Waits for a response from `addr`, with a timeout.
 pub async fn within<T, E: std::error::Error + Send + Sync + 'static>(
     patience: Duration,
     addr: SocketAddr,
@@ -127,6 +127,6 @@ pub async fn within<T, E: std::error::Error + Send + Sync + 'static>(
 ) -> Result<T> {
     match timeout(patience, answer).await {
         Ok(answer) => answer.with_context(|| addr.to_string()),
-        Err(_) => bail!("an answer from {addr} did not happen within {patience:?}"),
+        Err(_) => bail!("no response from {addr} within {patience:?}"),
     }
 }

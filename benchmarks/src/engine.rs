@@ -1,4 +1,4 @@
-//! What the engine's own benchmarks share: a machine of a given size, random keys of it, and its checkpoints.
+//! Shared setup for the in-process benchmarks: a state machine of a given size, random keys, and checkpoints.
 
 use anyhow::Result;
 use rand::{Rng, SeedableRng};
@@ -16,7 +16,7 @@ use strata::replica::{self, Ack, CaptureBy, Reads, Replica, Retention, Trigger};
 use strata::store::Recovered;
 use strata::types::{Index, Membership, ServerId, SnapshotMeta};
 
-/// A machine with values of equal size under numbered keys, filled in random order, as clients would.
+/// A state machine with equal-sized values under numbered keys, filled in pseudorandom order as clients would.
 pub struct Engine {
     pub machine: Machine,
     pub keys: u64,
@@ -25,7 +25,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Keys and values together have about so many MiB.
+    /// Creates a state whose keys and values total about `mib` MiB.
     pub fn filled(mib: u64, value_bytes: usize) -> Self {
         let keys = (mib << 20) / (value_bytes as u64 + KEY_BYTES);
         let mut engine = Self {
@@ -34,7 +34,7 @@ impl Engine {
             value_bytes,
             rng: Pcg64Mcg::seed_from_u64(mib),
         };
-        // A step that shares no factor with the number of keys visits each once.
+        // A step that is coprime with the number of keys visits each key once.
         let step = (0x9e37_79b9_7f4a_7c15u64 % keys.max(2)) | 1;
         let step = (step..).find(|step| gcd(*step, keys) == 1).unwrap_or(1);
         let mut key = 0;
@@ -49,21 +49,21 @@ impl Engine {
         self.rng.next_u64() % self.keys
     }
 
-    /// Writes a new value under this key, as the next entry of the log.
+    /// Writes a new value under this key, as the next log entry.
     pub fn put(&mut self, key: u64) {
         let index = self.machine.applied() + 1;
         let command = self.command(key);
         self.machine.apply(index, &command);
     }
 
-    /// Changes so many percent of the pages, evenly over all keys. What had changed before does not count any more, as after a
+    /// Changes this percentage of the pages, spread evenly over the keys. Earlier changes are cleared first, as by a
     /// checkpoint.
     pub fn change(&mut self, percent: f64) {
         self.machine.capture();
         self.machine.mark_captured();
         let pages = self.machine.counters().pages;
         let wanted = ((pages as f64 * percent / 100.0) as u64).clamp(1, pages.max(1));
-        // In the middle of a page, as far as keys tell.
+        // Aim for the middle of each page, estimated from the keys.
         let middle = self.keys / pages.max(1) / 2;
         for page in 0..wanted {
             self.put((page * self.keys / wanted + middle) % self.keys);
@@ -91,7 +91,7 @@ impl Engine {
         meta(self.machine.applied(), [ServerId(1)])
     }
 
-    /// Writes the state as it is; `None` if the newest checkpoint is as new.
+    /// Writes a checkpoint of the current state. Returns `None` if the newest checkpoint is already up to date.
     pub fn checkpoint(&mut self, to: &mut Checkpoints, plan: Plan) -> Result<Option<FileRef>> {
         let captured = Captured::state(self.machine.capture());
         Ok(to.write(&self.meta(), &captured, plan, 0)?)
@@ -100,7 +100,7 @@ impl Engine {
 
 const KEY_BYTES: u64 = 16;
 
-/// An empty folder for checkpoints.
+/// Opens an empty checkpoint directory.
 pub fn checkpoints(dir: &Path, mode: Mode) -> Result<Checkpoints> {
     let disk = Arc::new(RealDisk::open(dir)?);
     let keep = Keep::default();
@@ -119,7 +119,7 @@ fn gcd(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
-/// A replica of one server, from what was recovered: it has applied what was committed.
+/// Creates a single-server replica from recovered state, which applies the committed entries.
 pub fn replica(recovered: Recovered) -> Result<Replica> {
     let config = replica::Config {
         raft: raft_config(ServerId(1), [ServerId(1)].into()),
@@ -146,7 +146,7 @@ pub fn replica(recovered: Recovered) -> Result<Replica> {
     )?)
 }
 
-/// As the server's defaults are, in ticks of 10 ms.
+/// Returns the server's default Raft configuration, in ticks of 10 ms.
 pub fn raft_config(id: ServerId, members: BTreeSet<ServerId>) -> raft::Config {
     raft::Config {
         id,

@@ -1,9 +1,9 @@
-//! `strata bench failover`: the leader is killed; when is the next write acknowledged?
+//! `strata bench failover`: measures the time from killing the leader to the next acknowledged write.
 //!
-//! Every round is a fresh cluster of three, strata and etcd in turn. After the kill, writes are begun on both
-//! survivors every few milliseconds, each on a connection of its own and none waiting for another: a write that was
-//! forwarded to the dead leader is lost with it and must not hold up the measurement. The first acknowledgement
-//! counts, whoever gives it.
+//! Every round uses a fresh three-node cluster, alternating between strata and etcd. After the kill, a write is sent to
+//! both survivors every few milliseconds. Each uses its own connection and none waits for another, because a write that
+//! was forwarded to the dead leader is lost and must not delay the measurement. The first acknowledgement from either
+//! survivor counts.
 
 use super::client::{Client, Protocol};
 use super::report::{Report, Samples, named};
@@ -22,29 +22,30 @@ use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 const NODES: usize = 3;
-/// Between two writes that are begun on one survivor.
+/// Interval between writes to one survivor.
 const BEGIN_EVERY: Duration = Duration::from_millis(5);
-/// A cluster that does not come back in this time failed.
+/// The benchmark fails if a cluster does not recover within this time.
 const LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 pub struct Failover {
-    /// Measure this store too, turn by turn
+    /// Also measure this store, in alternating runs
     #[arg(long, value_enum)]
     against: Option<super::puts::Peer>,
-    /// Rounds of each system
+    /// Number of rounds per system
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..))]
     repeats: u64,
-    /// Of both systems: how long a silent leader is waited for at the most, and up to as long again by chance
+    /// Election timeout of both systems; the actual timeout is randomized up to twice this value
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(50..=10_000))]
     election_ms: u64,
-    /// Of both systems; at most a fifth of the election timeout
+    /// Heartbeat interval of both systems; at most a fifth of the election timeout
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(10..))]
     heartbeat_ms: u64,
-    /// Values in the store, all of them in memory: the system frees it before it closes the sockets of a server. strata only
+    /// Size in MiB of the values held in memory, which the kernel frees before it closes a killed server's sockets
+    /// (strata only)
     #[arg(long, default_value_t = 0, conflicts_with = "against")]
     state_mib: u64,
-    /// Divide the keys of strata into so many shards: the first write counts that comes last among them
+    /// Number of strata shards; the shard that recovers last determines the result
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64), conflicts_with_all = ["against", "state_mib"])]
     shards: u64,
     #[command(flatten)]
@@ -55,7 +56,7 @@ impl Failover {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
         if self.heartbeat_ms * 5 > self.election_ms {
             let text =
-                "--heartbeat-ms must be at most a fifth of --election-ms, as etcd demands it";
+                "--heartbeat-ms must be at most a fifth of --election-ms, as etcd requires";
             return Err(usage(text));
         }
         let facts = named! {
@@ -71,7 +72,7 @@ impl Failover {
         let state = self.state(scratch)?;
         let shards = Layout::even(self.shards as usize);
         let shards = shards.map_err(|error| usage(error.to_string()))?;
-        // A key of each begins so; no key comes before the blank.
+        // One key prefix per shard. The space sorts before the first shard boundary.
         let begins: Vec<String> = [" ".to_owned()]
             .into_iter()
             .chain(shards.bounds().to_vec())
@@ -85,7 +86,7 @@ impl Failover {
         for run in 1..=self.repeats {
             for &(protocol, name) in &systems {
                 let dir = scratch.dir(&format!("{name}-{run}"))?;
-                // The kill falls anywhere between two heartbeats.
+                // Randomize the time of the kill relative to the heartbeats.
                 let settle = Duration::from_millis(1_000 + random.random_range(0..200));
                 let mut servers = self.servers(protocol, &dir)?;
                 if let Some(state) = &state {
@@ -112,15 +113,15 @@ impl Failover {
             report.result("round by round, strata over etcd", strata.over(etcd));
         }
         report.note(
-            "the leader is killed by SIGKILL: its sockets close at once, which a machine without power would not do",
+            "the leader is killed by SIGKILL: its sockets close at once, which would not happen in a power loss",
         );
         if self.against.is_some() {
-            report.note("etcd with its defaults otherwise (no pre-vote), through its JSON gateway");
+            report.note("etcd otherwise uses its defaults (no pre-vote), and is driven through its JSON gateway");
         }
         Ok(report)
     }
 
-    /// The folder that all servers begin with; `None`: they begin without one.
+    /// Creates the data directory that all servers start from. Returns `None` if they start empty.
     fn state(&self, scratch: &Scratch) -> Result<Option<PathBuf>> {
         if self.state_mib == 0 {
             return Ok(None);
@@ -181,7 +182,8 @@ async fn leads(server: &Server) -> Result<bool> {
     Ok(status["leader"].is_string() && status["leader"] == status["header"]["member_id"])
 }
 
-/// Milliseconds from the kill to the first acknowledged write of the shard that has to wait longest, and who acknowledged it.
+/// Returns the milliseconds from the kill until every shard has acknowledged a write, and the server that acknowledged
+/// the last one.
 async fn first_writes(
     survivors: &[&mut Server],
     killed: Instant,
@@ -203,7 +205,7 @@ async fn first_writes(
                 if let Ok(mut client) = opening.await
                     && client.put(&key, "yes").await.is_ok()
                 {
-                    // The first one may have been received, and the receiver gone.
+                    // The receiver is gone once the measurement is complete.
                     let _ = done.send((begin, killed.elapsed().as_secs_f64() * 1e3, name));
                 }
             });
@@ -215,5 +217,5 @@ async fn first_writes(
             }
         }
     }
-    bail!("a write after the leader was killed did not happen within {LIMIT:?}")
+    bail!("no write succeeded within {LIMIT:?} after the leader was killed")
 }

@@ -1,4 +1,4 @@
-//! etcd's `Put` over gRPC: two fields of protobuf by hand on an HTTP/2 connection, so that no `protoc` is needed.
+//! etcd's `Put` over gRPC. The two protobuf fields are encoded by hand, so that `protoc` is not needed.
 
 use super::client::{connect, within};
 use super::unexpected;
@@ -7,13 +7,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Longest wait for one answer.
+/// Timeout of one request.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// `PutRequest`: key is field 1, value field 2, both of wire type 2 (length-delimited).
 const KEY: u8 = 1 << 3 | 2;
 const VALUE: u8 = 2 << 3 | 2;
 
-/// Its clones share one HTTP/2 connection.
+/// An HTTP/2 connection, which is shared by its clones.
 #[derive(Clone)]
 pub struct Connection {
     addr: SocketAddr,
@@ -24,7 +24,7 @@ impl Connection {
     pub async fn open(addr: SocketAddr) -> Result<Self> {
         let handshake = h2::client::handshake(connect(addr).await?).await;
         let (requests, connection) = handshake.with_context(|| addr.to_string())?;
-        // Ends with the last handle to it; its errors come back from the requests.
+        // The task exits when the last handle is dropped. Its errors surface through the requests.
         tokio::spawn(connection);
         Ok(Self { addr, requests })
     }
@@ -53,7 +53,7 @@ impl Connection {
             body.flow_control().release_capacity(data?.len())?;
         }
         let trailers = body.trailers().await?;
-        // An error may come as headers alone.
+        // An error response may consist of headers only.
         let trailers = trailers.as_ref().unwrap_or(&head.headers);
         let status = trailers
             .get("grpc-status")
@@ -62,7 +62,7 @@ impl Connection {
     }
 }
 
-/// The framed message: not compressed, its length, its fields.
+/// Encodes a gRPC frame: the uncompressed flag, the length, and the fields.
 fn message(key: &str, value: &str) -> Bytes {
     let mut fields = BytesMut::with_capacity(key.len() + value.len() + 12);
     for (tag, text) in [(KEY, key), (VALUE, value)] {

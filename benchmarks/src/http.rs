@@ -1,4 +1,5 @@
-//! One kept HTTP/1.1 connection with one request under way: the same code for strata and for etcd's JSON gateway.
+//! A minimal HTTP/1.1 client with one request in flight per connection. It is used for both strata and etcd's JSON
+//! gateway.
 
 use super::client::{Connection, within};
 use anyhow::Result;
@@ -6,11 +7,11 @@ use std::io::Write;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
-/// Longest wait for one answer.
+/// Timeout of one request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 impl Connection {
-    /// Sends one request and reads the whole answer: its status and its body.
+    /// Sends one request, and returns the status and body of the response.
     pub async fn exchange(
         &mut self,
         method: &str,

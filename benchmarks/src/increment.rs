@@ -1,4 +1,4 @@
-//! `strata bench increment`: bytes of an incremental checkpoint against the bytes of the pages that changed.
+//! `strata bench increment`: compares the size of an incremental checkpoint with the size of the changed pages.
 
 use super::Common;
 use super::engine::{Engine, checkpoints};
@@ -14,7 +14,7 @@ pub struct Increment {
     /// Size of the state in MiB
     #[arg(long, default_value_t = 256)]
     mib: u64,
-    /// Parts of the pages that change, in percent
+    /// Percentages of the pages to change
     #[arg(long, value_delimiter = ',', default_values_t = [0.1, 1.0, 10.0, 100.0])]
     percent: Vec<f64>,
     #[arg(long, default_value_t = 256)]
@@ -36,7 +36,7 @@ impl Increment {
             let changed = *engine.machine.counters();
             let began = Instant::now();
             let file = engine.checkpoint(&mut checkpoints, Plan { level: 0, base })?;
-            let file = file.context("writing a checkpoint: nothing was newer")?;
+            let file = file.context("no checkpoint was written, because nothing had changed")?;
             report.run(named! {
                 "changed %": percent,
                 "pages": changed.changed_pages,

@@ -1,8 +1,8 @@
-//! `strata bench install`: what InstallSnapshot sends when little changed, against a full image, and what it sends
-//! again when the connection breaks in the middle.
+//! `strata bench install`: measures how much InstallSnapshot sends after a small change, compared with a full snapshot,
+//! and how much it resends if the connection breaks halfway.
 //!
-//! Two consensus cores in this process talk to each other; the leader's captures and the follower's staging are the
-//! server's own code. The wire is a queue that is emptied at the break.
+//! Two Raft cores communicate within this process, using the server's own code for the leader's captures and the
+//! follower's staging. The network is a queue, which is cleared to simulate the broken connection.
 
 use super::Common;
 use super::engine::{Engine, checkpoints, meta, raft_config};
@@ -25,7 +25,7 @@ pub struct Install {
     /// Size of the state in MiB
     #[arg(long, default_value_t = 256)]
     mib: u64,
-    /// Parts of the pages that change while the follower is away, in percent
+    /// Percentages of the pages to change while the follower is away
     #[arg(long, value_delimiter = ',', default_values_t = [0.1, 1.0, 10.0])]
     percent: Vec<f64>,
     #[arg(long, default_value_t = 256)]
@@ -73,15 +73,15 @@ impl Install {
             "per page byte",
         );
         report.result("MiB sent again after the break", again);
-        report.note("time includes laying the pages over the state, verifying its root and writing the increment");
+        report.note("time includes applying the pages to the state, verifying its root hash and writing the increment");
         Ok(report)
     }
 }
 
 struct Stage<'a> {
-    /// The leader's.
+    /// The leader's state.
     state: &'a mut Machine,
-    /// The follower's.
+    /// The follower's state.
     live: Machine,
     leader: Raft,
     follower: Raft,
@@ -92,7 +92,7 @@ struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    /// The follower has a checkpoint of its state; the leader's log begins after its own last entry.
+    /// Sets up a follower with a checkpoint of its state, and a leader whose log is fully compacted.
     fn new(dir: &Path, state: &'a mut Machine, mut live: Machine) -> Result<Self> {
         let base = live.applied();
         let mut checkpoints = checkpoints(dir, Mode::Incremental)?;
@@ -110,7 +110,8 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Brings the follower to the leader's state; the wire breaks once after so many bytes.
+    /// Transfers the leader's state, breaking the connection once after `break_after` bytes. Returns the bytes sent and
+    /// resent.
     fn transfer(&mut self, break_after: u64) -> Result<(u64, u64)> {
         let mut broken = false;
         for _ in 0..2_000_000u64 {
@@ -132,10 +133,10 @@ impl<'a> Stage<'a> {
             }
             self.carry_out()?;
         }
-        bail!("the transfer did not end")
+        bail!("the transfer did not finish")
     }
 
-    /// Carries out what both decided until nothing is left but messages.
+    /// Processes the `Ready` output of both cores until only messages remain.
     fn carry_out(&mut self) -> Result<()> {
         loop {
             let (leader, follower) = (self.leader.ready(), self.follower.ready());
@@ -185,7 +186,7 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// A server that has a checkpoint at `index` and no log after it.
+/// Creates a Raft core that has a checkpoint at `index` and no log after it.
 fn raft(id: ServerId, index: u64) -> Result<Raft> {
     let restored = RecoveredLog {
         hard_state: HardState {

@@ -1,15 +1,17 @@
-//! `strata bench`: what strata costs and saves, measured beside the stores that one would otherwise take.
+//! `strata bench`: benchmarks of strata, alone and in comparison with etcd and Redis.
 //!
-//! One subcommand, one file: [`puts`], [`checkpoint`], [`restart`], [`failover`] with processes;
-//! [`capture`], [`increment`], [`archive`], [`restore`], [`replay`], [`install`] and [`memory`] with the [`engine`] in this one. What
-//! they share:
-//! [`server`] starts servers of strata and of its peers as processes that end with this one; [`client`] speaks to
-//! them ([`http`], [`resp`], `grpc`); [`load`] drives them in a closed loop; [`state`] says what they hold;
-//! [`report`] prints what came out, with everything that one must know to believe it.
+//! Each subcommand has one file. [`puts`], [`checkpoint`], [`restart`] and [`failover`] run server processes.
+//! [`capture`], [`increment`], [`archive`], [`restore`], [`replay`], [`install`] and [`memory`] run the [`engine`] in
+//! this process. They share these modules:
 //!
-//! Two systems are never measured one long after the other: runs alternate, each pair gives a ratio, and the median
-//! and the spread of the ratios are the result. A new subcommand is a file with an `Args` struct and a `run` that
-//! returns a [`report::Report`], and a line in [`Bench`] and in [`run`].
+//! - [`server`] starts strata, etcd and Redis as child processes that exit with this one.
+//! - [`client`] sends requests to them ([`http`], [`resp`], `grpc`), and [`load`] does so in a closed loop.
+//! - [`state`] defines the preloaded data.
+//! - [`report`] prints the results, with the parameters and caveats needed to interpret them.
+//!
+//! Runs of different systems alternate, so that they see similar conditions. Each pair of runs gives a ratio, and the
+//! result is the median and range of the ratios. To add a subcommand, write a file with an `Args` struct and a `run`
+//! that returns a [`report::Report`], and add it to [`Bench`] and [`run`].
 
 mod archive;
 mod capture;
@@ -44,48 +46,48 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug, Subcommand)]
 pub enum Bench {
-    /// Committed writes of a cluster, alone or against etcd
+    /// Write throughput and latency of a cluster, optionally compared with etcd
     Puts(puts::Puts),
-    /// Writes while a checkpoint is written, by capture strategy and against Redis
+    /// Write throughput during a checkpoint, by capture strategy, optionally compared with Redis
     Checkpoint(checkpoint::Checkpoint),
-    /// From the start of the process to the first answered read, against Redis
+    /// Time from process start to the first served read, optionally compared with Redis
     Restart(restart::Restart),
-    /// From the kill of the leader to the next acknowledged write, against etcd
+    /// Time from killing the leader to the next acknowledged write, optionally compared with etcd
     Failover(failover::Failover),
-    /// How long a capture stops the machine, by size of the state
+    /// How long a capture pauses the state machine, by state size
     Capture(capture::Capture),
-    /// Bytes of an increment against the pages that changed
+    /// Size of an incremental checkpoint relative to the changed pages
     Increment(increment::Increment),
-    /// How fast a checkpoint becomes a state again
+    /// Speed of loading a checkpoint
     Restore(restore::Restore),
-    /// How fast the log is read and applied at a start
+    /// Speed of reading and applying the log at startup
     Replay(replay::Replay),
-    /// What a change costs in an archive, and a restore from there beside a download
+    /// Bytes archived for a change, and restore speed compared with a plain download
     Archive(archive::Archive),
-    /// What InstallSnapshot sends, against a full image, and again after a break
+    /// Bytes that InstallSnapshot sends compared with a full snapshot, and resends after a broken connection
     Install(install::Install),
     /// Resident bytes per byte of data, at rest and while a checkpoint is held
     Memory(memory::Memory),
 }
 
-/// What every subcommand takes.
+/// Options that every subcommand accepts.
 #[derive(Debug, Args)]
 struct Common {
-    /// Where the data folders are made; removed afterwards
+    /// Parent directory for the temporary data directories
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// One JSON document on standard output
+    /// Print one JSON document on standard output
     #[arg(long)]
     json: bool,
 }
 
-/// What a caller tells apart.
+/// Why a benchmark failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
     #[error("{0}")]
     Usage(String),
-    /// A system did not do what it was asked for.
-    #[error("{what}: unexpected answer {answer:?}")]
+    /// A system returned an error or an unexpected response.
+    #[error("{what}: unexpected response {answer:?}")]
     Answer { what: String, answer: String },
     #[error("{0:#}")]
     Failed(anyhow::Error),
@@ -100,17 +102,18 @@ fn unexpected(what: impl Into<String>, answer: impl Into<String>) -> anyhow::Err
     BenchError::Answer { what, answer }.into()
 }
 
-/// What the running program is given before the commands of strata: nothing, or the name of the command that has them.
+/// The arguments that precede strata's subcommands in the running program: none for `strata` itself, or the name of the
+/// command that embeds it.
 static CALLED_BY: OnceLock<&'static [&'static str]> = OnceLock::new();
 
-/// The arguments by which the running program becomes strata.
+/// Returns the arguments that make the running program act as strata.
 fn called_by() -> &'static [&'static str] {
     CALLED_BY.get().copied().unwrap_or_default()
 }
 
-/// Within a program that becomes strata by the arguments `called_by`.
+/// Runs a benchmark from a program that acts as strata when it is given the arguments `called_by`.
 pub fn run_as(bench: &Bench, called_by: &'static [&'static str]) -> Result<(), BenchError> {
-    // The first call of a process counts; there is no second.
+    // A process calls this only once, so the value cannot be set already.
     let _ = CALLED_BY.set(called_by);
     run(bench)
 }
@@ -134,7 +137,7 @@ pub fn run(bench: &Bench) -> Result<(), BenchError> {
     result.map_err(|error| error.downcast().unwrap_or_else(BenchError::Failed))
 }
 
-/// Measures in a folder that goes with it, and prints what came out.
+/// Runs a benchmark in a temporary directory, and prints its report.
 fn measure(common: &Common, run: impl FnOnce(&Scratch) -> Result<Report>) -> Result<()> {
     let scratch = Scratch::new(common.dir.as_deref())?;
     let report = run(&scratch)?;
@@ -146,13 +149,13 @@ fn measure(common: &Common, run: impl FnOnce(&Scratch) -> Result<Report>) -> Res
     Ok(())
 }
 
-/// On this thread, because peers are told to end when the thread that started them does.
+/// Blocks on the benchmark in this thread, because etcd and Redis are killed when the thread that started them exits.
 fn wait_for(run: impl Future<Output = Result<Report>>) -> Result<Report> {
-    let runtime = tokio::runtime::Runtime::new().context("runtime")?;
+    let runtime = tokio::runtime::Runtime::new().context("cannot start the async runtime")?;
     runtime.block_on(run)
 }
 
-/// Waits until `done` says so, asking every `pause`.
+/// Polls `done` every `pause` until it returns a value, or fails on a timeout.
 async fn until<T>(
     what: &str,
     limit: Duration,
@@ -165,7 +168,7 @@ async fn until<T>(
             return Ok(value);
         }
         if began.elapsed() > limit {
-            bail!("{what} did not happen within {limit:?}");
+            bail!("timed out after {limit:?} waiting for {what}");
         }
         tokio::time::sleep(pause).await;
     }

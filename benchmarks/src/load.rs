@@ -1,8 +1,8 @@
 //! Closed-loop writers: each sends its next put when the last one is acknowledged.
 //!
-//! Time is cut into phases by the one who measures; a put counts for the phase in which it is acknowledged. In a
-//! closed loop a stall delays the puts behind it instead of counting against each: the throughput shows it in full,
-//! the quantiles of the latency flatter it, the maximum does not.
+//! The caller divides time into phases, and a put counts toward the phase in which it is acknowledged. In a closed
+//! loop, a stall postpones the following puts instead of adding to their latency (coordinated omission). Throughput and
+//! maximum latency show the stall in full, but latency quantiles understate it.
 
 use super::BenchError::Answer;
 use super::client::{Client, Protocol};
@@ -21,10 +21,10 @@ const OVER: usize = usize::MAX;
 #[derive(Clone)]
 pub struct Load {
     pub protocol: Protocol,
-    /// Clients are spread over them.
+    /// The server addresses, over which the clients are spread.
     pub addrs: Vec<SocketAddr>,
     pub clients: u64,
-    /// Shared by the clients where the protocol can do that; otherwise each has its own.
+    /// Number of connections that the clients share, if the protocol supports multiplexing. Otherwise each has its own.
     pub connections: u64,
     pub values: Values,
     pub keys: Keys,
@@ -32,26 +32,26 @@ pub struct Load {
 
 #[derive(Clone, Copy)]
 pub enum Keys {
-    /// So many for each client, one after the other.
+    /// Each client cycles through this many keys of its own.
     OfClient(u64),
-    /// Any of the first so many of a [`State`].
+    /// Random keys among this many first keys of a [`State`].
     Anywhere(u64),
 }
 
 impl Keys {
-    /// What all keys of a client begin with.
+    /// Returns the common prefix of a client's keys.
     pub fn begin_of_client(client: u64) -> String {
         format!("key-{client}-")
     }
 }
 
-/// What happened in one phase.
+/// The measurements of one phase.
 #[derive(Clone)]
 pub struct Phase {
-    /// Microseconds.
+    /// Latencies in microseconds.
     pub latency: Histogram<u64>,
     pub elapsed: Duration,
-    /// Puts that the server answered with an error.
+    /// Number of puts that the server rejected with an error.
     pub refused: u64,
 }
 
@@ -77,12 +77,12 @@ pub struct Running {
     writers: Vec<JoinHandle<Result<Vec<Phase>>>>,
     phase: Arc<AtomicUsize>,
     phases: Vec<Phase>,
-    /// When this phase did.
+    /// When the current phase began.
     began: Instant,
 }
 
 impl Load {
-    /// Begins in the first of so many phases.
+    /// Starts the writers in the first of `phases` phases.
     pub async fn start(&self, phases: usize) -> Result<Running> {
         let phase = Arc::new(AtomicUsize::new(0));
         let empty = Phase {
@@ -159,7 +159,7 @@ impl Running {
         self.next();
         self.phase.store(OVER, Ordering::Relaxed);
         for writer in self.writers {
-            let measured = writer.await.context("a client stopped")??;
+            let measured = writer.await.context("a client task failed")??;
             for (all, own) in self.phases.iter_mut().zip(measured) {
                 all.latency.add(own.latency)?;
                 all.refused += own.refused;

@@ -11,7 +11,7 @@ pub struct Memory {
     /// Size of the state in MiB
     #[arg(long, default_value_t = 1024)]
     mib: u64,
-    /// Part of the pages that change while the checkpoint is held, in percent
+    /// Percentage of the pages to change while the checkpoint is held
     #[arg(long, default_value_t = 10.0)]
     percent: f64,
     #[arg(long, default_value_t = 256)]
@@ -48,7 +48,7 @@ impl Memory {
     }
 }
 
-/// Resident bytes of a process, by its number; `self`: of this one.
+/// Returns the resident memory of a process in bytes. `process` is a process id or `self`.
 pub(super) fn resident(process: &str) -> Result<u64> {
     let path = format!("/proc/{process}/statm");
     let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;

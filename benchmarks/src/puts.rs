@@ -1,4 +1,4 @@
-//! `strata bench puts`: committed writes of a cluster, alone or turn by turn with etcd.
+//! `strata bench puts`: measures committed writes of a cluster, alone or in alternating runs with etcd.
 
 use super::client::Protocol;
 use super::load::{Keys, Load, Phase};
@@ -13,45 +13,46 @@ use std::time::Duration;
 use strata::server::config;
 use strata::shards::MAX_SHARDS;
 
-/// Not measured: connections are made, caches and the peer's runtime get warm.
+/// Unmeasured time at the start, in which connections are opened and caches and runtimes warm up.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Equal for both systems. etcd wants its election timeout to be at least five heartbeats.
+/// The same for both systems. etcd requires an election timeout of at least five heartbeats.
 const HEARTBEAT_MS: u64 = 50;
 const ELECTION_MS: u64 = 300;
-/// Comes after all keys that are written.
+/// Sorts after all keys that are written.
 const END: &str = "z";
 
 #[derive(Debug, Args)]
 pub struct Puts {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: u64,
-    /// Closed-loop clients, each with a connection of its own
+    /// Number of closed-loop clients, each with its own connection
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     clients: u64,
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// Of each run
+    /// Duration of each run
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// Sync policy of the servers
     #[arg(long, default_value = "always")]
     sync: String,
-    /// Shards of strata; several numbers are measured turn by turn
+    /// Number of strata shards; several values are measured in alternating runs
     #[arg(long, value_name = "COUNT,...", value_delimiter = ',', default_values_t = [1usize], value_parser = shards)]
     shards: Vec<usize>,
-    /// Archive the last of these numbers of shards to a folder, and measure it without global snapshots and with one this often
+    /// Also measure the last shard count with a local archive, both without global snapshots and with one at this
+    /// interval
     #[arg(long, value_name = "TIME", value_parser = config::duration)]
     snapshot_every: Option<Duration>,
-    /// Measure this store too, turn by turn
+    /// Also measure this store, in alternating runs
     #[arg(long, value_enum)]
     against: Option<Peer>,
-    /// Drive etcd by gRPC, as its own clients do, instead of its JSON gateway
+    /// Use etcd's gRPC API, as its own clients do, instead of its JSON gateway
     #[arg(long, requires = "against")]
     etcd_grpc: bool,
     /// HTTP/2 connections that the clients of etcd share [default: one for each client]
     #[arg(long, requires = "etcd_grpc", value_parser = clap::value_parser!(u64).range(1..))]
     etcd_connections: Option<u64>,
-    /// Runs of each system [default: 3 with --against, else 1]
+    /// Number of runs per system [default: 3 with --against, else 1]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     repeats: Option<u64>,
     #[command(flatten)]
@@ -62,20 +63,20 @@ fn shards(text: &str) -> Result<usize, String> {
     let count = text.parse().ok();
     count
         .filter(|count| (1..=MAX_SHARDS).contains(count))
-        .ok_or_else(|| format!("{text:?}: 1 to {MAX_SHARDS} are possible"))
+        .ok_or_else(|| format!("{text:?}: expected a number from 1 to {MAX_SHARDS}"))
 }
 
-/// What is measured in turn.
+/// One of the configurations that are measured in turn.
 #[derive(Clone, Debug)]
 struct System {
     protocol: Protocol,
     name: String,
     shards: usize,
-    /// Between two global snapshots, of a cluster that is archived.
+    /// The interval between global snapshots, if the cluster is archived.
     snapshot_every: Option<Duration>,
 }
 
-/// No snapshot comes within a run.
+/// An interval so long that no snapshot is taken during a run.
 const NEVER: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -115,7 +116,7 @@ impl Puts {
         if let (Some(every), Some(&shards)) = (self.snapshot_every, self.shards.last()) {
             if shards == 1 {
                 let text =
-                    "--snapshot-every: one shard has no global snapshots; name more with --shards";
+                    "--snapshot-every needs more than one shard; set --shards";
                 return Err(usage(text));
             }
             let archived = |how: &str, every| System {
@@ -188,7 +189,7 @@ impl Puts {
     fn etcd(&self, report: &mut Report) -> Result<(Protocol, &'static str)> {
         if !self.etcd_grpc {
             report.note(
-                "etcd through its JSON gateway, which costs it more than gRPC does: --etcd-grpc is fairer",
+                "etcd is driven through its JSON gateway, which is slower than gRPC: --etcd-grpc is fairer",
             );
             return Ok((Protocol::EtcdJson, "etcd-json"));
         }
@@ -196,7 +197,7 @@ impl Puts {
         {
             let connections = self.etcd_connections.unwrap_or(self.clients);
             report.note(format!(
-                "etcd by gRPC on {connections} HTTP/2 connections, strata by HTTP/1.1 with JSON on {}",
+                "etcd uses gRPC on {connections} HTTP/2 connections; strata uses JSON on {} HTTP/1.1 connections",
                 self.clients
             ));
             Ok((Protocol::EtcdGrpc, "etcd-grpc"))
@@ -207,13 +208,13 @@ impl Puts {
         ))
     }
 
-    /// Where shards begin, so that each has as many clients as any other.
+    /// Returns shard boundaries that give each shard the same number of clients.
     fn bounds(&self, shards: usize) -> String {
         let mut clients: Vec<String> = (0..self.clients).map(Keys::begin_of_client).collect();
         clients.sort();
         let bounds = (1..shards).map(|shard| clients[shard * clients.len() / shards].clone());
         let mut bounds: Vec<String> = bounds.collect();
-        // More shards than clients: some stay without any.
+        // With more shards than clients, some shards stay empty.
         bounds.dedup();
         let missing = (bounds.len() + 1..shards).map(|shard| format!("{END}{shard:04}"));
         bounds.extend(missing);

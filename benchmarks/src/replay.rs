@@ -1,4 +1,4 @@
-//! `strata bench replay`: how fast the log after a checkpoint is read and applied at a start.
+//! `strata bench replay`: measures how fast the log after a checkpoint is read and applied at startup.
 
 use super::Common;
 use super::engine::{Engine, replica};
@@ -16,12 +16,12 @@ use strata::types::{Entry, EntryKind, HardState};
 
 #[derive(Debug, Args)]
 pub struct Replay {
-    /// Entries in the log
+    /// Number of entries in the log
     #[arg(long, default_value_t = 1_000_000)]
     entries: u64,
     #[arg(long, default_value_t = 100)]
     value_bytes: usize,
-    /// Different keys among them
+    /// Number of distinct keys in those entries
     #[arg(long, default_value_t = 100_000)]
     keys: u64,
     #[arg(long, default_value_t = 2)]
@@ -32,7 +32,7 @@ pub struct Replay {
     pub(super) common: Common,
 }
 
-/// Applies the same entries as they are when clients wait for each; returns the seconds that takes.
+/// Applies the same entries one at a time, as when serving clients, and returns the elapsed seconds.
 fn one_by_one(recovered: Recovered) -> Result<f64> {
     let mut machine = recovered.loaded.machine;
     let began = Instant::now();
@@ -68,7 +68,7 @@ impl Replay {
             let replica = replica(recovered)?;
             let applied = began.elapsed().as_secs_f64();
             let replayed = replica.replayed();
-            ensure!(replayed == self.entries, "{replayed} entries were replayed");
+            ensure!(replayed == self.entries, "wrong number of replayed entries: {replayed}");
             drop(replica);
             let singly = one_by_one(open(self.threads)?)?;
             if repeat == 0 {

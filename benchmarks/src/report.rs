@@ -1,11 +1,11 @@
-//! What a benchmark prints: every run, the medians with their spread, the ratios of neighbouring runs.
+//! The output of a benchmark: every run, the medians with their range, and the ratios of adjacent runs.
 
 use serde_json::{Map, Value, json};
 
-/// Names with their values, in this order.
+/// An ordered list of named values.
 pub type Named = Vec<(&'static str, Value)>;
 
-/// Makes [`Named`] of what can be written as JSON.
+/// Builds a [`Named`] from serializable values.
 macro_rules! named {
     ($($name:literal: $value:expr),* $(,)?) => {
         vec![$(($name, serde_json::json!($value))),*]
@@ -13,7 +13,7 @@ macro_rules! named {
 }
 pub(crate) use named;
 
-/// Results of equal runs.
+/// The values of one metric over repeated runs.
 #[derive(Clone, Default)]
 pub struct Samples(Vec<f64>);
 
@@ -45,7 +45,7 @@ impl Samples {
         self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max)
     }
 
-    /// Run by run, what this was to `other`.
+    /// Returns the ratio to `other` for each run.
     pub fn over(&self, other: &Samples) -> Samples {
         let pairs = self.0.iter().zip(&other.0);
         Samples(pairs.map(|(own, other)| own / other).collect())
@@ -55,14 +55,14 @@ impl Samples {
 pub struct Report {
     command: &'static str,
     facts: Named,
-    /// Each with the same names.
+    /// The metrics of each run. All runs have the same metric names.
     runs: Vec<Named>,
     results: Vec<(String, Samples)>,
     notes: Vec<String>,
 }
 
 impl Report {
-    /// `facts` are equal for all runs.
+    /// Creates a report. `facts` are the parameters that all runs share.
     pub fn new(command: &'static str, mut facts: Named) -> Self {
         let cores = std::thread::available_parallelism().map_or(0, |cores| cores.get());
         facts.extend(named! { "strata": env!("CARGO_PKG_VERSION"), "cores": cores });
@@ -79,13 +79,13 @@ impl Report {
         self.facts.push((name, value.into()));
     }
 
-    /// One run; told at once on standard error, as a benchmark takes minutes.
+    /// Records one run, and prints it to standard error immediately, because a benchmark takes minutes.
     pub fn run(&mut self, figures: Named) {
         eprintln!("{}", in_line(&figures));
         self.runs.push(figures);
     }
 
-    /// A figure of the runs so far, for each of so many systems that took turns.
+    /// Returns the samples of a metric for each of `systems` systems that ran in turn.
     pub fn by_system(&self, figure: &str, systems: usize) -> Vec<Samples> {
         let mut samples = vec![Samples::default(); systems];
         let figures = self.runs.iter().flatten();
@@ -95,17 +95,17 @@ impl Report {
         samples
     }
 
-    /// Makes a result of a figure of all runs.
+    /// Adds a result that summarizes a metric over all runs.
     pub fn summarize(&mut self, what: &str, figure: &str) {
         self.result(what, self.by_system(figure, 1).remove(0));
     }
 
-    /// A figure with its median and spread.
+    /// Adds a result, which is shown with its median and range.
     pub fn result(&mut self, what: impl Into<String>, samples: Samples) {
         self.results.push((what.into(), samples));
     }
 
-    /// What the reader must know to believe the figures.
+    /// Adds a caveat that readers need to interpret the results.
     pub fn note(&mut self, text: impl Into<String>) {
         self.notes.push(text.into());
     }
@@ -174,7 +174,7 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Three or four digits that count.
+/// Formats a number with about three or four significant digits.
 fn number(value: f64) -> String {
     match value.abs() {
         large if large >= 100.0 => format!("{value:.0}"),
@@ -183,7 +183,7 @@ fn number(value: f64) -> String {
     }
 }
 
-/// Columns as wide as their widest cell; the first to the left, the others to the right.
+/// Formats a table. The first column is left-aligned, and the others are right-aligned.
 fn table(rows: Vec<Vec<String>>) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..rows.first().map_or(0, Vec::len))

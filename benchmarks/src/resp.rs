@@ -1,4 +1,4 @@
-//! One connection to Redis: the part of RESP2 that the benchmarks need.
+//! A Redis client that implements the part of RESP2 that the benchmarks need.
 
 use super::client::{Connection, within};
 use super::server::LIMIT;
@@ -7,10 +7,10 @@ use anyhow::Result;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
-/// Longest wait for one answer; a SAVE of the whole state is one.
+/// Timeout of one request, which may be a SAVE of the whole state.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Often asking would slow what is measured.
+/// Polling more often would slow down the measured server.
 const ASK_EVERY: Duration = Duration::from_millis(10);
 
 #[derive(Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Reply {
     Text(String),
     Error(String),
     Integer(i64),
-    /// A value, or that there is none.
+    /// A bulk string, or nil.
     Bulk(Option<Vec<u8>>),
 }
 
@@ -28,7 +28,7 @@ impl Connection {
         encode(&mut self.request, words);
     }
 
-    /// Sends what was queued and reads `answers` answers.
+    /// Sends the queued commands, and reads the given number of replies.
     pub async fn flush(&mut self, answers: usize) -> Result<Vec<Reply>> {
         let addr = self.addr;
         let exchange = async {
@@ -49,7 +49,7 @@ impl Connection {
         Ok(replies.remove(0))
     }
 
-    /// A command that must be taken: `+OK` or another text.
+    /// Runs a command that must succeed with a status reply such as `+OK`.
     pub async fn must(&mut self, words: &[&str]) -> Result<()> {
         match self.command(words).await? {
             Reply::Text(_) => Ok(()),
@@ -57,7 +57,7 @@ impl Connection {
         }
     }
 
-    /// One field of INFO.
+    /// Returns one field of INFO.
     pub async fn info(&mut self, field: &str) -> Result<String> {
         let reply = self.command(&["INFO", "everything"]).await?;
         let text = match &reply {
@@ -72,10 +72,11 @@ impl Connection {
         Ok(value.trim().to_owned())
     }
 
-    /// Has the server do something in the background, and waits until the `busy` fields of INFO say that it is done.
+    /// Starts a background command, waits until the `busy` fields of INFO are 0, and checks that the field `status` is
+    /// `ok`.
     pub async fn finish(&mut self, command: &str, busy: &[&str], status: &str) -> Result<()> {
         self.must(&[command]).await?;
-        let what = format!("the end of {command}");
+        let what = format!("{command} to finish");
         until(&what, LIMIT, ASK_EVERY, async || {
             for field in busy {
                 if self.info(field).await? != "0" {

@@ -1,8 +1,8 @@
-//! `strata bench restart`: from the start of the process to the first answered read.
+//! `strata bench restart`: measures the time from process start to the first served read.
 //!
-//! Every variant holds the same keys and values. The state is made once; then the variants start in turn, over and
-//! over, each on its own folder, whose files are read once before so that they are in the page cache. The read asks
-//! for the key that was written last and must return its value.
+//! Every variant holds the same keys and values in its own data directory, which is created once. The variants are then
+//! started repeatedly in turn, after their files have been read into the page cache. The read requests the key that was
+//! written last, and must return its value.
 
 use super::client::Protocol;
 use super::report::{Report, named};
@@ -16,36 +16,36 @@ use std::path::Path;
 
 #[derive(Debug, Args)]
 pub struct Restart {
-    /// Values in the store
+    /// Size of the stored values in MiB
     #[arg(long, default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..))]
     state_mib: u64,
-    /// How much of it was written after the checkpoint, where there is one
+    /// How many MiB of them were written after the checkpoint, in variants that have one
     #[arg(long, default_value_t = 128)]
     tail_mib: u64,
-    /// The same as a number of entries
+    /// Like --tail-mib, as a number of entries
     #[arg(long, conflicts_with = "tail_mib")]
     tail_entries: Option<u64>,
-    /// As of `strata serve`: whether a server loads its state `first` or `later`, while it serves
+    /// As for `strata serve`: load the state before serving (`first`) or while serving (`later`)
     #[arg(long, default_value = "later")]
     load: String,
-    /// As of `strata serve`: most of the state that is kept in memory
+    /// As for `strata serve`: maximum size of the state kept in memory
     #[arg(long, value_name = "SIZE")]
     memory: Option<String>,
-    /// Make the states of strata without a server, which is quicker
+    /// Create strata's data without a server, which is faster
     #[arg(long)]
     offline: bool,
-    /// What is in the log was written to keys all over the state, and not to the last ones
+    /// Spread the writes in the log over all keys, instead of the last ones
     #[arg(long, requires = "offline")]
     scattered: bool,
-    /// Divide the keys of strata into so many shards, of which each must answer a read
+    /// Number of strata shards, each of which must serve a read
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64), conflicts_with = "offline")]
     shards: u64,
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// Measure this store too, turn by turn
+    /// Also measure this store, in alternating runs
     #[arg(long, value_enum)]
     against: Option<super::checkpoint::Peer>,
-    /// Starts of each variant
+    /// Number of starts per variant
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     repeats: u64,
     #[command(flatten)]
@@ -54,15 +54,15 @@ pub struct Restart {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Variant {
-    /// The whole state in the checkpoint.
+    /// The whole state is in the checkpoint.
     StrataCheckpoint,
-    /// The last part of the state in the log after the checkpoint.
+    /// The last part of the state is in the log after the checkpoint.
     StrataTail,
-    /// The whole state in `dump.rdb`.
+    /// The whole state is in `dump.rdb`.
     RedisRdb,
-    /// An append-only file that begins with an RDB image, the last part as commands.
+    /// An append-only file with an RDB preamble, followed by the last part as commands.
     RedisAofRdb,
-    /// An append-only file of nothing but commands.
+    /// An append-only file that contains only commands.
     RedisAof,
 }
 
@@ -82,7 +82,7 @@ impl Restart {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
         let state = State::of_mib(self.state_mib, self.value_bytes);
         if self.tail() > state.keys {
-            let text = "what is in the log is a part of the state and can't be more";
+            let text = "the log tail cannot be larger than the state; lower --tail-mib or --tail-entries";
             return Err(usage(text));
         }
         let facts = named! {
@@ -147,9 +147,9 @@ impl Restart {
             }
         }
         report.note(
-            "reads of strata are linearizable; a lone server elects itself first (phase join)",
+            "strata's reads are linearizable; a single server elects itself first (phase join)",
         );
-        report.note("Redis without compression of its image; both check sums");
+        report.note("Redis runs without RDB compression; both systems verify checksums");
         Ok(report)
     }
 
@@ -179,7 +179,7 @@ impl Restart {
         self.tail_entries.unwrap_or(of_mib)
     }
 
-    /// Makes the state of a variant. The strata variants share most of theirs.
+    /// Creates the data of a variant. The strata variants share most of it.
     async fn fill(&self, variant: Variant, scratch: &Scratch, state: &State) -> Result<()> {
         let dir = scratch.dir(variant.name())?;
         let tail_from = state.keys - self.tail();
@@ -199,7 +199,7 @@ impl Restart {
             return server.stop().await;
         }
         if variant == Variant::StrataTail {
-            // What the checkpoint of the other one holds but for the tail was put aside there.
+            // The variant `StrataCheckpoint` saved a copy of its state without the tail here.
             let early = scratch.path().join("early");
             copy_dir(&early, &dir)?;
             server.start(LIMIT).await?;
@@ -228,13 +228,13 @@ impl Restart {
     }
 }
 
-/// Entries replayed, and the phases of the first shard's recovery, as strata tells them.
+/// Returns the number of replayed entries and the recovery phases of the first shard, as strata reports them.
 async fn phases(server: &Server) -> Result<(Option<u64>, Option<String>)> {
     if server.protocol != Protocol::Strata {
         return Ok((None, None));
     }
-    // The read may be answered a moment before the status tells of it.
-    let recovery = until("the last phase", LIMIT, ASK_EVERY, async || {
+    // The read may be served just before the status reports the last phase.
+    let recovery = until("the last recovery phase", LIMIT, ASK_EVERY, async || {
         let shards = server.shards().await?;
         let mut recoveries = shards.into_iter().map(|shard| shard.recovery);
         let (mut first, rest) = (recoveries.next().unwrap_or_default(), recoveries);

@@ -1,4 +1,4 @@
-//! `strata bench restore`: how fast a checkpoint becomes a state again, from the page cache.
+//! `strata bench restore`: measures how fast a checkpoint is loaded from the page cache.
 
 use super::Common;
 use super::engine::{Engine, checkpoints};
@@ -17,7 +17,7 @@ pub struct Restore {
     /// Numbers of threads to try
     #[arg(long, value_delimiter = ',', default_values_t = [1usize, 2])]
     threads: Vec<usize>,
-    /// Increments on top of the full file, of 1 % of the pages each
+    /// Number of incremental checkpoints on top of the full one, each with 1 % of the pages
     #[arg(long, default_value_t = 4)]
     increments: u64,
     #[arg(long, default_value_t = 5)]
@@ -57,7 +57,7 @@ impl Restore {
                 let loaded = checkpoints.load(*threads)?;
                 let seconds = began.elapsed().as_secs_f64();
                 if repeat == 0 {
-                    // It warms the cache.
+                    // The first repetition only warms the cache.
                     continue;
                 }
                 report.run(named! {

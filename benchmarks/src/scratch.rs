@@ -1,4 +1,4 @@
-//! The folder that a benchmark works in, removed whatever ends the benchmark.
+//! A benchmark's temporary directory, which is removed however the benchmark exits.
 
 use anyhow::{Context, Result};
 use std::fs::File;
@@ -7,8 +7,9 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Removes the folder when it is told a line, or when nobody is left who could tell one. Then servers that were just being started
-/// may make the folder again before they end, too: so it goes on looking for some seconds.
+/// Removes the directory when it reads a line, or when its input closes because the benchmark was killed. In the latter
+/// case, servers that were just starting may recreate the directory before they exit, so it keeps removing it for a few
+/// seconds.
 const REMOVE: &str = r#"
 trap '' HUP INT TERM
 read -r line && exec rm -rf -- "$1"
@@ -21,7 +22,7 @@ exec rm -rf -- "$1"
 
 pub struct Scratch {
     dir: PathBuf,
-    /// Its input ends with this process, even with one that is killed.
+    /// The process that runs [`REMOVE`]. Its input closes when this process exits, even on SIGKILL.
     remover: Child,
 }
 
@@ -33,7 +34,7 @@ impl Scratch {
         let dir = dir.canonicalize().with_context(about(&dir))?;
         let mut remover = Command::new("sh");
         remover.args(["-c", REMOVE, "sh"]).arg(&dir);
-        // In a group of its own, which Ctrl-C does not reach.
+        // A separate process group keeps Ctrl-C from reaching it.
         remover.current_dir("/").process_group(0);
         remover.stdin(Stdio::piped()).stdout(Stdio::null());
         let remover = remover.spawn().context("sh")?;
@@ -44,7 +45,7 @@ impl Scratch {
         &self.dir
     }
 
-    /// Makes an empty folder inside; `name` must be new.
+    /// Creates an empty subdirectory. `name` must not exist yet.
     pub fn dir(&self, name: &str) -> Result<PathBuf> {
         let dir = self.dir.join(name);
         std::fs::create_dir(&dir).with_context(about(&dir))?;
@@ -71,7 +72,7 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     paths.with_context(about(dir))
 }
 
-/// Opens all files of a folder, one after the other.
+/// Opens and visits every file under a directory.
 fn each_file(dir: &Path, visit: &mut dyn FnMut(File) -> std::io::Result<()>) -> Result<()> {
     for path in entries(dir)? {
         match path.is_dir() {
@@ -84,7 +85,7 @@ fn each_file(dir: &Path, visit: &mut dyn FnMut(File) -> std::io::Result<()>) -> 
     Ok(())
 }
 
-/// Copies a folder, so that many runs can begin from the same state.
+/// Copies a directory recursively, so that many runs can start from the same state.
 pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to).with_context(about(to))?;
     for source in entries(from)? {
@@ -98,12 +99,12 @@ pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes all files of a folder to the disk, so that what is left to write does not slow what is measured next.
+/// Syncs all files under a directory, so that writeback does not slow down the next measurement.
 pub fn settle(dir: &Path) -> Result<()> {
     each_file(dir, &mut |file| file.sync_all())
 }
 
-/// Bytes of all files in a folder; reading them all brings them into the page cache.
+/// Reads all files under a directory into the page cache, and returns their total size.
 pub fn read_all(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     each_file(dir, &mut |mut file| {

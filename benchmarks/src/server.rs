@@ -1,7 +1,8 @@
-//! Servers of strata, etcd and Redis as child processes on 127.0.0.1, none of which outlives the benchmark.
+//! Runs strata, etcd and Redis servers as child processes on 127.0.0.1, none of which outlives the benchmark.
 //!
-//! A strata server's standard input is its lifeline. A peer is started through `setpriv --pdeathsig`, where that is
-//! installed, so that the kernel kills it together with this process; in any case it is killed when its value drops.
+//! A strata server exits when its standard input closes. etcd and Redis are started through `setpriv --pdeathsig`, if
+//! it is installed, so that the kernel kills them when this process exits. Every server is also killed when its
+//! [`Server`] is dropped.
 
 use super::client::{Client, Connection, Protocol};
 use super::memory::resident;
@@ -16,9 +17,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use strata::api::Status;
 
-/// Limit for a new cluster to take its first write.
+/// Timeout for a new cluster to accept its first write.
 pub const READY: Duration = Duration::from_secs(30);
-/// To load a state, or to write it.
+/// Timeout for loading or writing a whole state.
 pub const LIMIT: Duration = Duration::from_secs(300);
 pub const ASK_EVERY: Duration = Duration::from_millis(5);
 
@@ -33,13 +34,13 @@ pub struct Server {
 }
 
 impl Server {
-    /// Bytes of memory that the process uses, while it runs.
+    /// Returns the resident memory of the process in bytes, if it is running.
     pub fn resident(&self) -> Result<Option<u64>> {
         let id = self.child.as_ref().map(|child| child.id().to_string());
         id.map(|id| resident(&id)).transpose()
     }
 
-    /// Not started yet.
+    /// Creates a server without starting it.
     fn new(name: &str, protocol: Protocol, addr: SocketAddr, data: &Path, run: Command) -> Self {
         Self {
             name: name.into(),
@@ -51,7 +52,7 @@ impl Server {
         }
     }
 
-    /// Starts the process, which logs beside its data, and returns when that was.
+    /// Starts the process with its log next to its data, and returns the start time.
     fn spawn(&mut self) -> Result<Instant> {
         let path = self.data.with_extension("log");
         let log = File::options().create(true).append(true).open(&path);
@@ -63,25 +64,25 @@ impl Server {
         Ok(began)
     }
 
-    /// SIGKILL, and waits for its end. Returns when the signal was sent.
+    /// Sends SIGKILL and waits for the process to exit. Returns the time at which the signal was sent.
     pub fn kill(&mut self) -> Instant {
         let killed = Instant::now();
         if let Some(mut child) = self.child.take() {
-            // It may have ended already.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
         killed
     }
 
-    /// Lets a strata server end in order, so that what it had begun is done (a log cut after a checkpoint, for
-    /// example). A peer is killed: what it acknowledged it has handed to the system.
+    /// Stops a strata server gracefully, so that it finishes pending work such as truncating the log after a
+    /// checkpoint. etcd and Redis are killed, since their acknowledged writes have already reached the kernel.
     pub async fn stop(&mut self) -> Result<()> {
         if self.protocol == Protocol::Strata
             && let Some(child) = &mut self.child
         {
             drop(child.stdin.take());
-            let what = format!("the end of {}", self.name);
+            let what = format!("{} to exit", self.name);
             until(&what, READY, ASK_EVERY, async || {
                 Ok(child.try_wait()?.map(|_| ()))
             })
@@ -91,7 +92,7 @@ impl Server {
         Ok(())
     }
 
-    /// An error if the process ended by itself.
+    /// Fails if the process has exited unexpectedly.
     pub fn must_run(&mut self) -> Result<()> {
         if let Some(child) = &mut self.child
             && child.try_wait()?.is_none()
@@ -102,18 +103,18 @@ impl Server {
             .ok()
             .and_then(|file| BufReader::new(file).lines().map_while(Result::ok).last());
         bail!(
-            "{} ended by itself; the last line of its log: {}",
+            "{} exited unexpectedly; the last line of its log: {}",
             self.name,
             last.unwrap_or_default()
         )
     }
 
-    /// Starts a lone server, and waits until it takes a write.
+    /// Starts a single server, and waits until it accepts a write.
     pub async fn start(&mut self, limit: Duration) -> Result<()> {
         start_all(std::slice::from_mut(self), limit).await
     }
 
-    /// Starts a server that holds this state, and waits until it answers reads. Returns when it was started.
+    /// Starts a server that holds this state, and waits until it serves reads. Returns the start time.
     pub async fn restart(&mut self, state: &State, shards: u64) -> Result<Instant> {
         let began = self.spawn()?;
         let read = async |client: &mut Client| state.check_last(client, shards).await;
@@ -121,7 +122,7 @@ impl Server {
         Ok(began)
     }
 
-    /// Asks on fresh connections as long as it has to.
+    /// Retries a request on new connections until it succeeds.
     async fn until_served(
         &mut self,
         what: &str,
@@ -141,7 +142,7 @@ impl Server {
 
     /// Waits until all of a strata server's state is in memory.
     pub async fn until_loaded(&self, limit: Duration) -> Result<()> {
-        let what = format!("the whole state of {}", self.name);
+        let what = format!("{} to load its whole state", self.name);
         until(&what, limit, ASK_EVERY, async || {
             let shards = self.shards().await?;
             let is_loaded =
@@ -151,18 +152,18 @@ impl Server {
         .await
     }
 
-    /// One HTTP request on a connection of its own: status and body of the answer.
+    /// Sends one HTTP request on a new connection, and returns the status and body of the response.
     pub async fn ask(&self, method: &str, path: &str, body: &str) -> Result<(u16, Vec<u8>)> {
         self.connect().await?.exchange(method, path, body).await
     }
 
-    /// `/status` of a strata server.
+    /// Fetches `/status` from a strata server.
     pub async fn status(&self) -> Result<Status> {
         let (_, body) = self.ask("GET", "/status", "").await?;
         serde_json::from_slice(&body).with_context(|| format!("/status of {}", self.name))
     }
 
-    /// The status of each shard of a strata server.
+    /// Fetches the status of each shard of a strata server.
     pub async fn shards(&self) -> Result<Vec<Status>> {
         let mut status = self.status().await?;
         Ok(match std::mem::take(&mut status.shards) {
@@ -175,7 +176,7 @@ impl Server {
         Connection::open(self.addr).await
     }
 
-    /// Has strata write a checkpoint, or Redis rewrite its append-only file, and waits until that is durable.
+    /// Makes strata write a checkpoint, or Redis rewrite its append-only file, and waits until it is durable.
     pub async fn checkpoint(&self) -> Result<()> {
         if self.protocol == Protocol::Redis {
             let busy = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
@@ -199,7 +200,7 @@ impl Server {
     }
 }
 
-/// Starts a cluster, and waits until each server takes a write.
+/// Starts a cluster, and waits until each server accepts a write.
 pub async fn start_all(servers: &mut [Server], limit: Duration) -> Result<()> {
     for server in servers.iter_mut() {
         server.spawn()?;
@@ -217,19 +218,19 @@ impl Drop for Server {
     }
 }
 
-/// What the benchmarks choose for a cluster of strata or etcd.
+/// The configuration of a strata or etcd cluster.
 pub struct Cluster<'a> {
     pub protocol: Protocol,
-    /// Of strata; etcd always syncs.
+    /// The sync policy of strata. etcd always syncs.
     pub sync: &'a str,
     pub heartbeat_ms: u64,
     pub election_ms: u64,
-    /// Further arguments of `strata serve`.
+    /// Additional arguments for `strata serve`.
     pub more: &'a [&'a str],
 }
 
 impl Cluster<'_> {
-    /// So many servers with their data below `dir`, not yet started.
+    /// Creates `count` servers with their data under `dir`, without starting them.
     pub fn servers(&self, dir: &Path, count: usize) -> Result<Vec<Server>> {
         let ports = free_ports(count * 2)?;
         let (clients, peers) = ports.split_at(count);
@@ -286,8 +287,8 @@ impl Cluster<'_> {
     }
 }
 
-/// A lone strata server with its data in `n1` below `dir`. It waits for no one's votes: its election is as short as it
-/// can be. It writes checkpoints only when told.
+/// Creates a single strata server with its data in `dir/n1`. It needs no votes, so its election timeout is minimal. It
+/// writes checkpoints only on request.
 pub fn lone(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
     let when_told = ["--checkpoint-entries", "0", "--log-limit", "1024GiB"];
     let cluster = Cluster {
@@ -300,8 +301,8 @@ pub fn lone(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
     Ok(cluster.servers(dir, 1)?.remove(0))
 }
 
-/// A Redis server with its files in `data`; it saves and rewrites only when told. Not yet started.
-/// Values here don't compress, so it does not try to.
+/// Creates a Redis server with its files in `data`, without starting it. It saves and rewrites only on request.
+/// Compression is off, because the values are incompressible.
 pub fn redis(data: &Path, more: &[&str]) -> Result<Server> {
     let mut command = tethered(&installed("redis-server", "redis-server")?);
     let addr = free_ports(1)?.remove(0);
@@ -311,7 +312,7 @@ pub fn redis(data: &Path, more: &[&str]) -> Result<Server> {
     Ok(Server::new("redis", Protocol::Redis, addr, data, command))
 }
 
-/// A peer's program, which ends with this one.
+/// Returns a command for a program that is killed when this process exits.
 fn tethered(program: &Path) -> Command {
     let setpriv = find("setpriv");
     let mut command = Command::new(setpriv.as_deref().unwrap_or(program));
@@ -332,7 +333,7 @@ pub fn redis_version() -> Result<String> {
     version(&installed("redis-server", "redis-server")?, " v=")
 }
 
-/// The word after `label` in what a program says of its version.
+/// Returns the word after `label` in a program's `--version` output.
 fn version(program: &Path, label: &str) -> Result<String> {
     let output = Command::new(program).arg("--version").output();
     let output = output.with_context(|| program.display().to_string())?;
@@ -342,7 +343,7 @@ fn version(program: &Path, label: &str) -> Result<String> {
     Ok(version.unwrap_or("of unknown version").to_owned())
 }
 
-/// A program that a package of Debian brings.
+/// Locates a program. If it is missing, the error names its Debian package.
 fn installed(program: &str, package: &str) -> Result<PathBuf> {
     find(program).with_context(|| {
         format!("{program} is not in PATH; on Debian: apt-get install {package} (and stop the service that it starts)")
@@ -356,7 +357,7 @@ fn find(program: &str) -> Option<PathBuf> {
         .find(|candidate| candidate.is_file())
 }
 
-/// Ports that were free a moment ago.
+/// Returns addresses whose ports were free a moment ago.
 fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
     let listener = |_| TcpListener::bind("127.0.0.1:0");
     let listeners: std::io::Result<Vec<_>> = (0..count).map(listener).collect();

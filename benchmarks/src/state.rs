@@ -1,4 +1,5 @@
-//! What the measured stores hold: numbered keys, and values that no compression makes smaller than their alphabet.
+//! The data in the measured stores: numbered keys, with random values that compress no further than their alphabet
+//! allows.
 
 use super::client::{Client, Protocol};
 use super::server::Server;
@@ -13,12 +14,12 @@ use strata::machine::{Command, Machine};
 use strata::offline;
 use strata::types::{Membership, ServerId};
 
-/// Writers that fill strata before a measurement.
+/// Number of concurrent writers that preload strata.
 const FILLERS: u64 = 64;
-/// Commands that fill Redis in one piece.
+/// Number of pipelined commands per batch when preloading Redis.
 const PIECE: u64 = 1_000;
 
-/// Values of one length, cut from a random text.
+/// Values of a fixed length, sliced from one random string.
 #[derive(Clone)]
 pub struct Values {
     text: Arc<str>,
@@ -38,9 +39,9 @@ impl Values {
         }
     }
 
-    /// The value that belongs to a number.
+    /// Returns the value for a number.
     pub fn of(&self, number: u64) -> &str {
-        // Fibonacci hashing: near numbers get far apart texts.
+        // Fibonacci hashing maps adjacent numbers to distant offsets.
         let at = (number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 48) as usize;
         &self.text[at..at + self.bytes]
     }
@@ -54,7 +55,7 @@ pub struct State {
 }
 
 impl State {
-    /// As many keys as make `mib` MiB of values.
+    /// Creates a state with enough keys for `mib` MiB of values.
     pub fn of_mib(mib: u64, value_bytes: usize) -> Self {
         Self {
             keys: (mib << 20) / value_bytes.max(1) as u64,
@@ -66,7 +67,8 @@ impl State {
         format!("key-{number:010}")
     }
 
-    /// Makes the folder of a server of a cluster of so many, whose checkpoint has the first keys. Copies of it may go to all of them.
+    /// Creates a data directory whose checkpoint holds the first `keys` keys, for a cluster of `servers` servers. It
+    /// can be copied to each of them.
     pub fn store(&self, dir: &Path, keys: u64, servers: u64) -> Result<()> {
         let mut machine = Machine::new();
         for number in 0..keys {
@@ -83,7 +85,7 @@ impl State {
         }
         let disk = RealDisk::open(dir).with_context(|| dir.display().to_string())?;
         let voters = Membership::of((1..=servers).map(ServerId));
-        offline::found(Arc::new(disk), machine, voters).context("a folder for a state")?;
+        offline::found(Arc::new(disk), machine, voters).context("cannot create the data directory")?;
         Ok(())
     }
 
@@ -95,13 +97,13 @@ impl State {
         }
     }
 
-    /// Puts so many keys again, in equal distances.
+    /// Overwrites `count` evenly spaced keys.
     pub async fn rewrite(&self, server: &Server, count: u64) -> Result<()> {
         let distance = self.keys / count.max(1);
         self.put(server, count, move |at| at * distance).await
     }
 
-    /// Puts `count` keys, each of which `number` tells by its place.
+    /// Puts `count` keys. `number` maps each index to a key number.
     async fn put(
         &self,
         server: &Server,
@@ -120,7 +122,7 @@ impl State {
             }));
         }
         for filler in fillers {
-            filler.await.context("a client stopped")??;
+            filler.await.context("a client task failed")??;
         }
         Ok(())
     }
@@ -141,14 +143,14 @@ impl State {
         Ok(())
     }
 
-    /// Where shards begin, so that each has as many keys as any other.
+    /// Returns shard boundaries that give each shard the same number of keys.
     pub fn bounds(&self, shards: u64) -> Vec<u64> {
         (1..shards)
             .map(|shard| self.keys * shard / shards)
             .collect()
     }
 
-    /// Arguments of a strata server that divides the keys so.
+    /// Returns the arguments that give a strata server these shards.
     pub fn shard_args(&self, shards: u64) -> Vec<String> {
         match shards {
             0 | 1 => Vec::new(),
@@ -159,7 +161,7 @@ impl State {
         }
     }
 
-    /// Whether the last key of each shard has the value that it was given.
+    /// Checks that the last key of each shard has its expected value.
     pub async fn check_last(&self, client: &mut Client, shards: u64) -> Result<()> {
         for end in self.bounds(shards).into_iter().chain([self.keys]) {
             let last = end - 1;

@@ -1,4 +1,4 @@
-//! What must hold whatever bytes come.
+//! The properties that the fuzz targets check on arbitrary input.
 
 use checker::formats::{self, Format, Options};
 use checker::history::Operation;
@@ -8,10 +8,10 @@ use checker::{
     Budget, Checker, Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Validity, Value,
 };
 
-/// More operations than this take brute force too long.
+/// Maximum number of operations in a history, beyond which brute force takes too long.
 const OPERATIONS_MAX: usize = 7;
 
-/// A reader says what is wrong, or gives a history that survives being written and read.
+/// Checks that a parser either returns an error or returns a history that survives a round trip through the writer.
 pub fn parse(format: Format, bytes: &[u8]) {
     let Ok(history) = read(format, bytes) else {
         if format == Format::Jsonl {
@@ -32,7 +32,7 @@ pub fn parse(format: Format, bytes: &[u8]) {
     }
 }
 
-/// The search finds what trying all orders finds.
+/// Checks that the linearizability search agrees with brute force.
 pub fn judge(bytes: &[u8]) {
     let history = history(bytes);
     let operations = history.operations().expect("it was made of operations");
@@ -41,7 +41,7 @@ pub fn judge(bytes: &[u8]) {
         true => Validity::Valid,
         false => Validity::Invalid,
     };
-    // A history in which nothing succeeded shows nothing.
+    // A history without a successful operation proves nothing.
     if operations.iter().any(Operation::is_ok) {
         assert_eq!(verdict.valid, expected, "{}: {history:#?}", verdict.reason);
     }
@@ -70,7 +70,7 @@ fn written(history: &History) -> Vec<u8> {
     writer.into_inner().expect("a Vec takes all bytes")
 }
 
-/// The same lines with a field that nobody knows, so that the shortcut for usual lines leaves them alone.
+/// Adds an unknown field to every line, which bypasses the parser's fast path.
 fn unusual(bytes: &[u8]) -> Vec<u8> {
     let mut lines = Vec::new();
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -85,7 +85,7 @@ fn unusual(bytes: &[u8]) -> Vec<u8> {
     lines
 }
 
-/// A history of one register and three workers, made of choices.
+/// Builds a history of one register and three workers from the fuzzer's bytes.
 fn history(bytes: &[u8]) -> History {
     let mut history = History::default();
     let mut open: [Option<Op>; 3] = [const { None }; 3];

@@ -1,8 +1,7 @@
-//! Accounts whose total is always 0, as every transfer takes from one what it gives to another; and a count of the
-//! transfers.
+//! Bank accounts whose total must always be 0, and a counter of the transfers between them.
 //!
-//! A transfer is a transaction; all accounts are read by another one, or by a scan. Whoever sees another total saw a
-//! transaction in part, or twice.
+//! Each transfer is a transaction. All accounts are read together, by a transaction or by a scan. Any other total means
+//! that a transaction was applied partially.
 
 use super::invariants::Violation;
 use strata::api::{Answer, ApiError, Condition, KvOp, Scan, Step, Transaction};
@@ -11,7 +10,7 @@ use strata::machine::Machine;
 const ACCOUNTS: u64 = 4;
 const COUNT: &str = "transfers";
 
-/// What is known of the transfers.
+/// Counts the transfers by outcome, and remembers the first inconsistent read.
 #[derive(Default)]
 pub struct Accounts {
     asked: i64,
@@ -20,7 +19,7 @@ pub struct Accounts {
     wrong: Option<Violation>,
 }
 
-/// A request of these, as its answer is to be understood.
+/// The kind of request, which determines how its response is interpreted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Request {
     Transfer,
@@ -38,7 +37,7 @@ fn total<'a>(balances: impl Iterator<Item = &'a str>) -> Option<i64> {
 }
 
 impl Accounts {
-    /// The next request. `draw` gives a number below what it is told.
+    /// Returns the next request. `draw(n)` returns a random number below `n`.
     pub fn ask(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (KvOp, Request) {
         match draw(4) {
             0 => {
@@ -102,7 +101,8 @@ impl Accounts {
         }
     }
 
-    /// At the end: no read was wrong, the total is 0, and every acknowledged transfer was made once.
+    /// Checks at the end that no read was inconsistent, the total is 0, and every acknowledged transfer was applied
+    /// exactly once.
     pub fn check(&self, machine: &Machine) -> Result<(), Violation> {
         if let Some(wrong) = &self.wrong {
             return Err(wrong.clone());
@@ -114,11 +114,11 @@ impl Accounts {
         let made = machine
             .get(COUNT)
             .map_or(Some(0), |count| count.parse().ok());
-        // Some have no answer yet, and some never will.
+        // Some transfers are still pending, and some will never get a response.
         let possible = self.acknowledged..=self.asked - self.refused;
         if total != Some(0) || !made.is_some_and(|made: i64| possible.contains(&made)) {
             return Err(Violation(format!(
-                "the accounts hold {total:?} together after {made:?} transfers; asked for were {}, acknowledged {}, refused {}",
+                "the accounts total {total:?} after {made:?} transfers; {} were requested, {} acknowledged and {} rejected",
                 self.asked, self.acknowledged, self.refused
             )));
         }

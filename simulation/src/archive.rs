@@ -1,7 +1,9 @@
-//! The archive of the simulated cluster: storage that is slow, refuses, or breaks off within a piece of work.
+//! The archive of the simulated cluster: object storage that is slow, becomes unavailable, or fails in the middle of a
+//! job.
 //!
-//! What a leader says that it could be restored must come back from the archive alone, at any time; when all is healed, the
-//! whole state. Several shards come back to a global snapshot, in which no amount between them may be missing or twice.
+//! Whatever a leader reports as archived must be restorable from the archive alone at any time, and after healing the
+//! whole state must be. A sharded cluster is restored to a global snapshot, in which no cross-shard transfer may be
+//! lost or duplicated.
 
 use super::events::{Arrival, Event};
 use super::invariants::Violation;
@@ -27,36 +29,38 @@ use strata::shards::Layout;
 use strata::store;
 use strata::types::{Index, ServerId, ShardId};
 
-/// One piece of work in so many is broken off, while there are faults.
+/// While faults are active, one archive job in this many is interrupted.
 const BREAK: u64 = 12;
-/// Soon, and one request after the other, so that a seed breaks off at the same one each time.
+/// Merges log objects early, and one request at a time, so that a seed always fails at the same request.
 const JOINING: Joining = Joining {
     pieces: 4,
     per_folder: 2,
     at_once: 1,
 };
 
-/// See the module. It has a stream of chance of its own, so that runs without it stay what they are.
+/// The simulated archive and its writers. It has its own random stream, so that it does not affect runs without an
+/// archive.
 pub struct Archive {
     objects: MemoryObjects,
     layout: Layout,
     writers: BTreeMap<(ServerId, ShardId), [Writer; 2]>,
     rng: Pcg64Mcg,
-    /// Nothing can be reached until then.
+    /// The archive is unreachable until this time.
     away_until: u64,
-    /// The last entry of which a leader said that it can be restored.
+    /// The last entry that a leader has reported as restorable.
     pub claimed: Index,
-    /// Of several shards: by global snapshot, those that are said to have it there.
+    /// For each global snapshot, the shards that have reported it as archived.
     snapshots: BTreeMap<u64, BTreeSet<ShardId>>,
 }
 
-/// What came back, as the machines of a server that starts on it.
+/// The result of a restore, with the state machines of a server that starts from it.
 pub struct Back {
     pub restored: RestoredCluster,
     pub machines: Vec<Machine>,
 }
 
-/// How often, and how much log waits: little, so that it goes before it is archived now and then.
+/// Returns the archiving intervals and backlog limit. The backlog is small, so that the log is sometimes truncated
+/// before it is archived.
 pub fn settings(options: &Options) -> Option<replica::ArchiveTrigger> {
     options.archive.then_some(replica::ArchiveTrigger {
         every_ms: 100,
@@ -69,7 +73,7 @@ impl Archive {
     pub fn new(seed: u64, shards: u16) -> Self {
         Self {
             objects: MemoryObjects::default(),
-            layout: Layout::even(shards.into()).expect("a possible number of shards"),
+            layout: Layout::even(shards.into()).expect("a valid number of shards"),
             writers: BTreeMap::new(),
             rng: Pcg64Mcg::seed_from_u64(seed ^ 0xa2c4_17e5),
             away_until: 0,
@@ -94,14 +98,14 @@ impl Archive {
         &mut writers.or_insert_with(|| [writer(), writer()])[usize::from(lane == Lane::Log)]
     }
 
-    /// Another cluster archives from now on.
+    /// Resets the state for a new cluster that takes over the archive.
     pub fn forget_cluster(&mut self) {
         self.writers.clear();
         self.snapshots.clear();
         self.claimed = 0;
     }
 
-    /// A disk with the newest state, for these voters.
+    /// Restores the newest state onto a new disk, for these voters.
     pub fn restore(
         &self,
         voters: Option<BTreeSet<ServerId>>,
@@ -112,7 +116,7 @@ impl Archive {
             point: Point::Latest,
             voters,
         };
-        // A gap may be open. Whether too much is lost is judged by what leaders have said.
+        // The archive may have a gap. Whether too much is lost is checked against what the leaders have reported.
         let restored = accepting_loss(&wanted, drop, |wanted| {
             restore(&objects, wanted, Arc::new(disk.clone()))
         });
@@ -143,7 +147,7 @@ impl Archive {
         Ok(Back { restored, machines })
     }
 
-    /// The newest global snapshot that all shards are said to have there.
+    /// Returns the newest global snapshot that all shards have reported as archived.
     pub fn claimed_snapshot(&self) -> u64 {
         let mut known = self.snapshots.iter();
         let whole = known.rfind(|(_, shards)| shards.len() == self.layout.shards());
@@ -152,7 +156,7 @@ impl Archive {
 }
 
 impl World {
-    /// Orders take their time, and come back only to the life that gave them.
+    /// Schedules an archive job after a delay. It is dropped if the server restarts in the meantime.
     pub(super) fn order(&mut self, id: ServerId, shard: ShardId, order: Order) {
         let delay = match order.work.lane() {
             Lane::Log => 5 + self.archive.random(60),
@@ -161,7 +165,7 @@ impl World {
         self.post(delay, id, Arrival::Archive(shard, order));
     }
 
-    /// Carries an order out; the storage may fail within.
+    /// Executes an archive job, during which the storage may fail.
     pub(super) fn archive_work(
         &mut self,
         id: ServerId,
@@ -191,17 +195,17 @@ impl World {
         Ok(())
     }
 
-    /// All replicas of a server hear of a new global snapshot. Its number is the time.
+    /// Notifies all replicas on a server of a new global snapshot. Its number is the current time.
     pub(super) fn begin_snapshot(&mut self, id: ServerId, after: u64) {
         let number = self.now_ms.max(after + 1);
         for shard in (0..self.options.shards).map(ShardId) {
-            // Messages between shards are to overtake it.
+            // The delay lets messages between shards overtake the notification.
             let delay = self.archive.random(60);
             self.tell(delay, id, shard, Input::Snapshot(number));
         }
     }
 
-    /// Whoever leads the first shard takes a global snapshot now and then.
+    /// Makes the leader of the first shard start a global snapshot, and schedules the next one.
     pub(super) fn order_snapshot(&mut self) {
         let pause = 100 + self.archive.random(500);
         self.schedule(pause, Event::Snapshot);
@@ -210,7 +214,7 @@ impl World {
         }
     }
 
-    /// Remembers what a leader says of the archive.
+    /// Records the archive progress that a leader reports.
     pub(super) fn note_archive(&mut self, id: ServerId, shard: ShardId) {
         let Some(replica) = self.hosts[&id].replicas.get(shard.place()) else {
             return;
@@ -228,7 +232,7 @@ impl World {
         }
     }
 
-    /// Everything that was said to be in the archive comes back from it.
+    /// Checks that everything that was reported as archived can be restored.
     pub(super) fn check_archive(&mut self) -> Result<(), Violation> {
         let (claimed, snapshot) = (self.archive.claimed, self.archive.claimed_snapshot());
         if claimed == 0 && snapshot == 0 {
@@ -237,16 +241,16 @@ impl World {
         let back = self
             .archive
             .restored()
-            .map_err(|error| Violation(format!("nothing comes back from the archive: {error}")))?;
+            .map_err(|error| Violation(format!("restoring from the archive failed: {error}")))?;
         if back.restored.index < claimed {
             return Err(Violation(format!(
-                "the archive gives entry {} back, a leader had said {claimed}",
+                "the archive restores up to entry {}, but a leader had reported {claimed} as archived",
                 back.restored.index
             )));
         }
         if back.restored.snapshot < snapshot {
             return Err(Violation(format!(
-                "the archive goes back to snapshot {}, leaders had said {snapshot}",
+                "the archive restores snapshot {}, but the leaders had reported {snapshot} as archived",
                 back.restored.snapshot
             )));
         }
@@ -262,14 +266,14 @@ impl World {
         Ok(())
     }
 
-    /// Whether the archive has all that was applied; true where there is none.
+    /// Returns whether all applied entries are archived. Returns true if there is no archive.
     pub(super) fn is_archived(&self) -> bool {
         (0..self.options.shards).map(ShardId).all(|shard| {
             self.leading(shard).is_some_and(|replica| {
                 let status = replica.status().archive;
                 let whole = match self.options.shards {
                     1 => status.lag_entries == 0,
-                    // One of after the healing.
+                    // A snapshot taken after the faults were healed.
                     _ => status.snapshot > self.options.faulty_ms,
                 };
                 status.state.is_empty() || (status.state == "archiving" && whole)
@@ -277,7 +281,7 @@ impl World {
         })
     }
 
-    /// In the end, the state in the archive is the cluster's.
+    /// Checks at the end that the archived state equals the cluster's.
     pub(super) fn check_archived_state(&mut self) -> Result<(), Violation> {
         if !self.options.archive {
             return Ok(());
@@ -287,14 +291,14 @@ impl World {
             return Ok(());
         }
         let Back { restored, machines } = self.archive.restored().map_err(Violation)?;
-        let live = self.leading(ShardId(0)).expect("they agree on one");
+        let live = self.leading(ShardId(0)).expect("the servers agree on a leader");
         let mut expected = live.machine().clone();
         let applied = expected.applied();
-        // The restored one knows besides who belongs to the new cluster.
+        // The restored state has one more entry, with the membership of the new cluster.
         expected.apply_members(applied + 1, &restored.members);
         if restored.index != applied || machines[0] != expected {
             return Err(Violation(format!(
-                "the archive holds another state at {} than the cluster at {applied}",
+                "the archived state at index {} differs from the cluster's state at index {applied}",
                 restored.index
             )));
         }

@@ -1,4 +1,4 @@
-//! Many seeds, on several threads.
+//! Runs many seeds on several threads.
 
 use super::{Coverage, Options, Report, run};
 use parking_lot::Mutex;
@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use strata::bugs::{self, Bug, PlantedBug};
 
-/// What many seeds came to.
+/// The combined results of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     pub seeds: u64,
-    /// Of seeds that did not hold, the lowest first.
+    /// The reports of the seeds that found a violation, in ascending order of seed.
     pub violations: Vec<Report>,
     pub undecided: u64,
     pub coverage: Coverage,
@@ -20,8 +20,8 @@ pub struct Summary {
     pub elapsed: Duration,
 }
 
-/// Plays `count` seeds from `first` on with `one`, which plays one of them. Ends early at the first violation if `stop` says so, or when `interrupted`
-/// does. `progress` is called now and then with the number of seeds done and of violations.
+/// Runs `count` seeds starting at `first`, calling `one` for each. Stops early when `interrupted` is set, or at the
+/// first violation if `stop` is true. `progress` is called with the number of finished seeds and of violations.
 pub fn play(
     first: u64,
     count: u64,
@@ -109,7 +109,7 @@ pub fn detect(
     bug.plant().then(|| run_trials(trials, limit, interrupted))
 }
 
-/// Looks for the bug that is planted, and then removes it.
+/// Searches for the currently planted bug, and then removes it.
 fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
     let mut detection = Detection::default();
     for trial in 0..trials {
@@ -117,7 +117,7 @@ fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
         let first = trial * 1_000_000;
         let one = |seed| run(seed, &Options::of(seed));
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        // Those before the first one that does not hold were all played, whatever the threads did.
+        // All seeds below the first failing one have been run, regardless of thread scheduling.
         let summary = play(first, limit, threads, true, interrupted, &|_, _| {}, &one);
         let found = summary.violations.into_iter().next();
         let found = found.and_then(|report| Some((report.seed - first + 1, report.violation?)));

@@ -1,9 +1,8 @@
-//! Clients, and what they were told.
+//! The default simulated clients, and the checks on their results.
 //!
-//! Each client has one operation under way. Some work on a few registers with read, write and cas, and their history is
-//! judged by the project's checker; others append to lists, each value once, which shows lost and doubled writes; and
-//! all of them put long values under new keys now and then, so that the state has many pages. Transactions move amounts
-//! between [`accounts`](super::accounts).
+//! Each client has one operation in flight. Reads, writes and cas on a few registers are checked for linearizability.
+//! Appends of unique values to lists reveal lost and duplicated writes. Large values under many keys make the state
+//! span many pages. Transactions move amounts between [`accounts`](super::accounts).
 
 use super::accounts::{self, Accounts};
 use super::invariants::Violation;
@@ -40,9 +39,9 @@ struct Client {
     process: ProcessId,
     session: u64,
     sequence: u64,
-    /// Asked last.
+    /// The server that received the last request.
     server: ServerId,
-    /// An append whose fate it does not know: it may repeat it under its session.
+    /// An append with an indefinite outcome, which the client may retry within its session.
     doubtful: Option<Question>,
 }
 
@@ -58,7 +57,7 @@ struct Question {
     about: About,
 }
 
-/// What the answer to a question tells of.
+/// The check that a request's response belongs to.
 enum About {
     Register(Op),
     /// The append of this value.
@@ -128,11 +127,11 @@ impl Load for Clients {
         let server = self.clients[client].server;
         let question = match self.clients[client].doubtful.take() {
             Some(doubtful) if draw(4) > 0 => {
-                // However often that is, it must take effect once at the most.
+                // However often it is retried, it must take effect at most once.
                 if let About::Append(value) = doubtful.about {
                     self.appends
                         .get_mut(&value)
-                        .expect("it was asked")
+                        .expect("the append was recorded")
                         .is_repeated = true;
                 }
                 doubtful
@@ -176,7 +175,7 @@ impl Load for Clients {
             append.fate = match (definite, append.is_repeated) {
                 (None, _) => Answered::Acknowledged,
                 (Some(true), false) => Answered::Refused,
-                // What was asked before may yet take effect.
+                // An earlier attempt may still take effect.
                 (Some(true), true) | (Some(false), _) => Answered::Unknown,
             };
             if append.fate == Answered::Unknown && question.session.is_some() {
@@ -231,7 +230,7 @@ impl Load for Clients {
 }
 
 impl Clients {
-    /// What a client asks for next; a third of the writes under its session.
+    /// Creates a client's next request. A third of the writes use its session.
     fn new_question(
         &mut self,
         client: usize,
@@ -319,7 +318,8 @@ impl Clients {
         });
     }
 
-    /// At the end: every acknowledged append is there once, no refused one is, and no other one twice.
+    /// Checks at the end that acknowledged appends appear exactly once, rejected ones never, and all others at most
+    /// once.
     fn check_appends(&self, machine: &Machine) -> Result<(), Violation> {
         let mut found: BTreeMap<i64, u64> = BTreeMap::new();
         for list in 0..LISTS {
@@ -332,7 +332,7 @@ impl Clients {
                 });
                 let Some(number) = number else {
                     return Err(Violation(format!(
-                        "list{list} holds {value}, which nobody wrote"
+                        "list{list} holds {value}, which was never written"
                     )));
                 };
                 *found.entry(number).or_default() += 1;
@@ -347,7 +347,7 @@ impl Clients {
             };
             if !holds {
                 return Err(Violation(format!(
-                    "append {value} to list{} was {:?} and is there {times} times",
+                    "append {value} to list{} was {:?} but its count in the list is {times}",
                     append.list, append.fate
                 )));
             }
@@ -355,7 +355,7 @@ impl Clients {
         Ok(())
     }
 
-    /// At the end: the registers were linearizable. `None`: the checker ran out of its budget.
+    /// Checks at the end that the register history is linearizable. Returns `None` if the checker exceeds its budget.
     fn check_registers(&mut self) -> Option<Result<(), Violation>> {
         let history = History {
             events: std::mem::take(&mut self.events),

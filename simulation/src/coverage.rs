@@ -1,37 +1,37 @@
-//! How often the rare paths were taken: a simulation that never goes there says nothing about them.
+//! Counts how often rare code paths are taken, since a simulation proves nothing about paths that it never reaches.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Every path that is counted, with what it means.
+/// The name and description of every counted path.
 pub const PATHS: &[(&str, &str)] = &[
     (
         "crash-of-one",
-        "a server lost its power, and what was not synced",
+        "a server lost power and its unsynced writes",
     ),
-    ("crash-of-all", "all servers lost their power"),
-    ("kill", "a server's process ended, its disk kept everything"),
+    ("crash-of-all", "all servers lost power"),
+    ("kill", "a server's process was killed; its disk kept all writes"),
     (
         "disk-error",
         "a write, sync, rename or removal failed; the server stopped",
     ),
     (
         "misuse",
-        "copies of a folder that was damaged or another server's were refused",
+        "damaged or foreign copies of a data directory were rejected",
     ),
     (
         "suspected",
-        "a server learned at once that another one's process had ended",
+        "a server immediately detected that a peer's process had exited",
     ),
     (
         "suspected-wrongly",
-        "a server took a leader for ended that was not",
+        "a server wrongly suspected that the leader had exited",
     ),
-    ("pause", "a server stood still and went on"),
-    ("isolation", "one server was cut off, often past compaction"),
-    ("partition", "the servers were cut into two sides"),
+    ("pause", "a server was paused and resumed"),
+    ("isolation", "one server was isolated, often until the log was compacted"),
+    ("partition", "the servers were partitioned into two groups"),
     ("lost", "a message was lost"),
-    ("doubled", "a message came twice"),
+    ("doubled", "a message was duplicated"),
     (
         "message-filter",
         "all messages of one kind were dropped for a while",
@@ -49,119 +49,119 @@ pub const PATHS: &[(&str, &str)] = &[
         "the faults were healed while no client was active",
     ),
     ("leader", "a server became leader"),
-    ("torn-tail", "a log came back with a torn tail"),
-    ("checkpoint-full", "a full checkpoint"),
-    ("checkpoint-increment", "an increment of level 0"),
+    ("torn-tail", "a log was recovered with a torn tail"),
+    ("checkpoint-full", "a full checkpoint was written"),
+    ("checkpoint-increment", "a level-0 incremental checkpoint was written"),
     (
         "checkpoint-merge",
-        "an increment of a higher level, in place of several",
+        "several incremental checkpoints were merged into a higher level",
     ),
     ("truncation", "log segments were removed"),
     (
         "log-held-up",
-        "a shard was asked for a checkpoint for the sake of the log that it shares",
+        "a shard was asked to checkpoint so that the shared log could be truncated",
     ),
-    ("install-full", "a whole image was installed"),
+    ("install-full", "a full snapshot was installed"),
     (
         "install-delta",
-        "an image of what had changed was installed",
+        "an incremental snapshot was installed",
     ),
-    ("transfer-resumed", "a transfer went on where it broke"),
+    ("transfer-resumed", "an interrupted snapshot transfer was resumed"),
     (
         "transfer-continued",
-        "another leader went on with a transfer",
+        "a new leader resumed a snapshot transfer",
     ),
-    ("transfer-went-back", "pieces were sent again"),
+    ("transfer-went-back", "snapshot chunks were resent"),
     (
         "offer-during-checkpoint",
-        "an image was offered while a checkpoint was being written",
+        "a snapshot was offered while a checkpoint was being written",
     ),
     (
         "crash-in-checkpoint",
-        "a crash within the writing of a checkpoint",
+        "a server crashed while writing a checkpoint",
     ),
     (
         "crash-before-truncation",
-        "a crash between the manifest and the cutting of the log",
+        "a server crashed between writing the manifest and truncating the log",
     ),
     (
         "crash-in-install",
-        "a crash within the installing of an image",
+        "a server crashed while installing a snapshot",
     ),
-    ("crash-in-sync", "a crash within the writing of the log"),
+    ("crash-in-sync", "a server crashed while writing the log"),
     (
         "crash-while-loading",
-        "a server that served before its state was loaded ended before it was",
+        "a server crashed while it was still loading its state in the background",
     ),
     (
         "waits-for-part",
-        "writes were applied to a part of the state that was still to be loaded",
+        "writes were applied to a part of the state that was not loaded yet",
     ),
     (
         "cold-pages",
-        "most of a state was in no memory while a checkpoint was taken of it",
+        "a checkpoint was taken while most of the state was not in memory",
     ),
     (
         "bit-rot",
-        "a bit of a checkpoint turned over while its server was off",
+        "a bit of a checkpoint was flipped while its server was down",
     ),
     (
         "state-lost",
-        "a server found a part of its state broken, and went on with that of another one",
+        "a server found part of its state corrupt, and recovered from a peer",
     ),
     (
         "broken-part-replaced",
-        "... of which it got only what it could not read, and what had changed",
+        "... and received only the corrupt and the changed parts",
     ),
     (
         "crash-while-joint",
-        "a leader crashed in the middle of a change of members",
+        "a leader crashed during a membership change",
     ),
     (
         "learner-added",
         "a server was added as a learner, without a promotion",
     ),
-    ("member-removed", "a change of members removed a server"),
-    ("member-added", "a change of members added a server"),
-    ("member-replaced", "a server took another one's place"),
+    ("member-removed", "a membership change removed a server"),
+    ("member-added", "a membership change added a server"),
+    ("member-replaced", "a server replaced another one"),
     (
         "member-wiped",
-        "a removed server lost its data before it came back",
+        "a removed server lost its data before it rejoined",
     ),
-    ("hand-over", "a leader was asked to hand over"),
-    ("lease-run", "reads were answered by lease"),
+    ("hand-over", "a leader was asked to transfer leadership"),
+    ("lease-run", "reads were served under a leader lease"),
     (
         "between-shards",
         "an amount was sent from one shard to another",
     ),
     (
         "snapshot-restored",
-        "several shards came back from the archive to one global snapshot",
+        "several shards were restored from the archive to one global snapshot",
     ),
     (
         "snapshot-for-archive",
-        "a global snapshot began as the archive could not go back to the last one",
+        "a global snapshot was started because the last one could not be restored from the archive",
     ),
     (
         "archive-cut-off",
-        "the archive was out of reach from within a piece of work on",
+        "the archive became unreachable in the middle of a job",
     ),
-    ("archive-gap", "the log went before it was archived"),
+    ("archive-gap", "the log was truncated before it was archived"),
     (
         "archive-restored",
-        "everything came back from the archive alone",
+        "the state was restored from the archive alone",
     ),
     (
         "all-lost",
-        "a cluster was lost as a whole, and went on from the archive",
+        "a whole cluster was lost and restored from the archive",
     ),
     (
         "lineage-refused",
-        "a server on a folder of another lineage was refused",
+        "a server with data from another lineage was rejected",
     ),
 ];
 
-/// Counts by path.
+/// The number of times that each path was taken.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(BTreeMap<&'static str, u64>);
 
@@ -185,7 +185,7 @@ impl Coverage {
         self.0.get(path).copied().unwrap_or(0)
     }
 
-    /// Every path with its count and meaning.
+    /// Returns every path with its count and description.
     pub fn all(&self) -> impl Iterator<Item = (&'static str, u64, &'static str)> + '_ {
         PATHS
             .iter()

@@ -1,4 +1,4 @@
-//! What happens in a simulated world, and what it does there.
+//! The events of the simulation, and their dispatch.
 
 use super::host::TICK_MS;
 use super::invariants::Violation;
@@ -10,36 +10,37 @@ use strata::raft::Message;
 use strata::replica::{Input, Standing};
 use strata::types::{ServerId, ShardId};
 
-/// One crash within so many pieces of work of a disk, while there are faults.
+/// While faults are active, one snapshot job in this many crashes the server.
 const CRASH_IN_IMAGE_WORK: u64 = 12;
+/// While faults are active, one log sync in this many crashes the server.
 const CRASH_IN_SYNC: u64 = 400;
 
-/// A server from one start to its end: what is meant for an earlier process is void.
+/// One incarnation of a server, from start to exit. Events for an earlier incarnation are dropped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Process {
     id: ServerId,
     life: u64,
 }
 
-/// What comes to a process.
+/// Something that is delivered to a process.
 pub enum Arrival {
-    /// From this process, which stood so when it sent it.
+    /// A Raft message, with its sender and the sender's [`Standing`] (cluster identity) at the time of sending.
     Message(Process, ShardId, Standing, Message),
-    /// Its storage finished something, or a client asks.
+    /// A storage completion or a client request.
     Input(ShardId, Input),
-    /// Its thread for images finished something.
+    /// The snapshot thread has finished a job.
     ImageWork,
-    /// Its threads that archive have done something.
+    /// An archive job is due.
     Archive(ShardId, Order),
 }
 
 pub enum Event {
     Tick(ServerId),
     Arrive(Process, Box<Arrival>),
-    /// A global snapshot is ordered.
+    /// A global snapshot is requested.
     Snapshot,
     Client(usize),
-    /// An amount travels from one shard to another.
+    /// An amount is transferred from one shard to another.
     Purse,
     Fault,
     /// The periodic faults of [`super::swarm`].
@@ -47,13 +48,13 @@ pub enum Event {
     /// A leader is isolated just after its election.
     Depose(ServerId),
     Restart(ServerId),
-    /// A server finds that the process of another one has ended, or takes it for ended.
+    /// A server detects, or wrongly suspects, that a peer's process has exited.
     Suspect {
         by: ServerId,
         server: ServerId,
         wrongly: bool,
     },
-    /// A server finds that another one takes connections again.
+    /// A server detects that a peer accepts connections again.
     Return {
         by: ServerId,
         server: ServerId,
@@ -63,7 +64,7 @@ pub enum Event {
 
 impl World {
     pub(super) fn happen(&mut self, event: Event) -> Result<(), Violation> {
-        // A server that stands still takes what came meanwhile when it goes on.
+        // Events for a paused server are postponed until it resumes.
         let server = match &event {
             Event::Tick(id) => Some(*id),
             Event::Arrive(to, arrival) if !matches!(**arrival, Arrival::Archive(..)) => Some(to.id),
@@ -92,7 +93,7 @@ impl World {
                 self.schedule_within(1, 50, Event::Client(client));
             }
             Event::Purse => {
-                // In the end, what is under way has time to arrive.
+                // Stop after healing, so that transfers in flight have time to arrive.
                 if !self.network.healed {
                     self.ask_purses();
                     self.schedule_within(1, 60, Event::Purse);
@@ -128,7 +129,7 @@ impl World {
                 server,
                 wrongly,
             } => {
-                // One that runs again takes connections, and one that is cut off refuses none.
+                // A restarted server accepts connections, and a partitioned one times out instead of refusing them.
                 let refused = !self.hosts[&server].is_running() && !self.network.is_cut(by, server);
                 if self.hosts[&by].is_running() && (wrongly || refused) {
                     self.report.coverage.count(match wrongly {
@@ -146,7 +147,7 @@ impl World {
     fn arrive(&mut self, to: ServerId, arrival: Arrival) -> Result<(), Violation> {
         match arrival {
             Arrival::Message(sender, shard, standing, message) => {
-                // A message dies with the process at either end, as its connection would.
+                // A message is lost if the process at either end exits, as its connection would be.
                 let from = sender.id;
                 if sender != self.process(from)
                     || self.network.is_cut(from, to)
@@ -178,7 +179,7 @@ impl World {
             return;
         };
         if !self.hosts[&server].is_running() {
-            // Nobody listens: certainly not done.
+            // The connection is refused, which is a definite failure.
             let error = ApiError::new("refused", true, "");
             self.load.answered(ticket, Err(error), self.now_ms);
             return;
@@ -188,7 +189,7 @@ impl World {
         self.tell(delay, server, ShardId::default(), input);
     }
 
-    /// Any server takes the request; one that is off never answers.
+    /// Sends a cross-shard request to a random server. A server that is down never responds.
     fn ask_purses(&mut self) {
         let ids = self.ids();
         let to = ids[self.random(ids.len() as u64) as usize];
@@ -203,10 +204,10 @@ impl World {
         self.tell(1, to, shard, Input::Request { ticket, request });
     }
 
-    /// All shards of a server take the same.
+    /// Passes the same input to all shards of a server.
     fn step_all(&mut self, id: ServerId, input: impl Fn() -> Input) -> Result<(), Violation> {
         for shard in (0..self.options.shards).map(ShardId) {
-            // One of them may stop the server.
+            // An earlier shard may have stopped the server.
             if self.hosts[&id].is_running() {
                 self.step(id, shard, input())?;
             }
@@ -214,9 +215,9 @@ impl World {
         Ok(())
     }
 
-    /// A server takes the time of its clock before it takes anything else, as the program does.
+    /// Delivers a clock tick if one is due. Like the real server, a host does this before it handles any other input.
     fn tell_time(&mut self, id: ServerId) -> Result<(), Violation> {
-        let host = self.hosts.get_mut(&id).expect("a server");
+        let host = self.hosts.get_mut(&id).expect("the server exists");
         let now_ms = host.clock(self.now_ms);
         if !host.is_running() || now_ms < host.ticked_ms + TICK_MS {
             return Ok(());
@@ -225,12 +226,12 @@ impl World {
         self.step_all(id, || Input::Tick { now_ms })
     }
 
-    /// The replica of a shard gets an input after so many milliseconds.
+    /// Schedules an input for the replica of a shard.
     pub(super) fn tell(&mut self, delay_ms: u64, to: ServerId, shard: ShardId, input: Input) {
         self.post(delay_ms, to, Arrival::Input(shard, input));
     }
 
-    /// Something comes to the process that this server has now, if it lives so long.
+    /// Schedules a delivery to the server's current process. It is dropped if that process exits first.
     pub(super) fn post(&mut self, delay_ms: u64, to: ServerId, arrival: Arrival) {
         self.schedule(delay_ms, Event::Arrive(self.process(to), Box::new(arrival)));
     }
@@ -240,7 +241,7 @@ impl World {
         Process { id, life }
     }
 
-    /// What storage finished may have been broken off by a crash.
+    /// Delivers an input. A storage completion may be interrupted by a crash.
     fn take(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
         let may_crash = matches!(input, Input::Stored { .. }) && !self.network.healed;
         if may_crash && self.random(CRASH_IN_SYNC) == 0 {
@@ -256,7 +257,7 @@ impl World {
             self.fail_disk_within(id, 14, name);
         }
         let coverage = &mut self.report.coverage;
-        let host = self.hosts.get_mut(&id).expect("a server");
+        let host = self.hosts.get_mut(&id).expect("the server exists");
         match host.finish_image_work(coverage) {
             Ok(Some((shard, input, next))) => {
                 if dangerous.is_some() {
@@ -265,7 +266,7 @@ impl World {
                 if let Some(takes_ms) = next {
                     self.post(takes_ms, id, Arrival::ImageWork);
                 }
-                // The answer takes its way: a crash may come before it.
+                // The result is delivered with a delay, so the server may crash first.
                 let delay = 1 + self.random(10);
                 self.tell(delay, id, shard, input);
                 Ok(())

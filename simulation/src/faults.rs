@@ -1,4 +1,4 @@
-//! What goes wrong, and when.
+//! Injects random faults and operator actions.
 
 use super::World;
 use super::events::Event;
@@ -9,7 +9,7 @@ use strata::replica::{Admin, Input, Ticket};
 use strata::types::{Membership, ServerId, ShardId};
 
 impl World {
-    /// Something goes wrong, or an operator does something.
+    /// Injects one random fault or operator action.
     pub(super) fn fault(&mut self) -> Result<(), Violation> {
         let ids = self.ids();
         let one = ids[self.random(ids.len() as u64) as usize];
@@ -34,12 +34,12 @@ impl World {
                 self.schedule_within(20, 1_000, Event::Restart(one));
             }
             3 | 4 => {
-                // In one direction or both; often until the others have compacted.
+                // Isolate in one direction or both, often for long enough that the others compact their logs.
                 self.report.coverage.count("isolation");
                 let direction = self.random(3);
                 self.network
                     .isolate(one, &ids, direction != 1, direction != 2);
-                // It may go on to answer its clients.
+                // An isolated leader may keep serving its clients while a successor is elected.
                 if leader == Some(one) && self.random(2) == 0 {
                     self.suspect(one, true);
                 }
@@ -72,14 +72,14 @@ impl World {
         Ok(())
     }
 
-    /// One of the next so many changes of a server's disk fails, and all after it.
+    /// Makes a server's disk fail at one of its next `changes` mutations, and at all later ones.
     pub(super) fn fail_disk_within(&mut self, id: ServerId, changes: u64, path: &'static str) {
         self.report.coverage.count(path);
         let after = 1 + self.random(changes);
         self.host(id).fail_disk(Some(after));
     }
 
-    /// An operator changes the membership, by what the leader says it is.
+    /// Requests a membership change, based on the leader's view of the membership.
     fn change_members(&mut self, one: ServerId) -> Result<(), Violation> {
         let Some(members) = self.membership().filter(|members| !members.is_joint()) else {
             return Ok(());
@@ -128,7 +128,7 @@ impl World {
         self.admin(Admin::Change(change))
     }
 
-    /// Who is out for good may lose its data before it comes back.
+    /// May wipe a server before it rejoins, if no replica still considers it a member.
     fn perhaps_wipe(&mut self, id: ServerId) -> Result<(), Violation> {
         let out = self.hosts.values().all(|host| {
             host.replica()
@@ -142,7 +142,7 @@ impl World {
         Ok(())
     }
 
-    /// Asks the leader, as an operator would; nobody waits for the answer.
+    /// Sends an admin request to the leader, without waiting for the response.
     pub(super) fn admin(&mut self, request: Admin) -> Result<(), Violation> {
         let Some(leader) = self.leader() else {
             return Ok(());
@@ -155,18 +155,18 @@ impl World {
         self.step(leader, ShardId::default(), input)
     }
 
-    /// Returns a new ticket for a request whose response nobody waits for.
+    /// Returns a new ticket for a request whose response is ignored.
     pub(super) fn operator_ticket(&mut self) -> Ticket {
         self.admin_tickets += 1;
         u64::MAX - self.admin_tickets
     }
 
-    /// The membership as the leader has it.
+    /// Returns the leader's view of the membership.
     pub(super) fn membership(&self) -> Option<Membership> {
         Some(self.leading(ShardId(0))?.raft().members().clone())
     }
 
-    /// What an error of a host means: the fault that was asked for, or a violation.
+    /// Handles a host's error. An injected disk fault stops the server, and any other error is a violation.
     pub(super) fn stopped_by(
         &mut self,
         id: ServerId,

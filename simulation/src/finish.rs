@@ -1,4 +1,4 @@
-//! What ends a run and judges it: everything is healed, the cluster must go on, and what it holds must be right.
+//! The end of a run: all faults are healed, the cluster must make progress, and its final state is checked.
 
 use super::invariants::Violation;
 use super::load::Load;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use strata::replica::Input;
 use strata::types::ShardId;
 
-/// Progress that must be made after everything was healed, in acknowledged requests.
+/// Number of requests that must be acknowledged after all faults are healed.
 const PROGRESS: u64 = 20;
 /// Long enough for pending writes to commit, or for a checkpoint to be written.
 const IDLE_MS: u64 = 150;
@@ -20,13 +20,13 @@ impl World {
         }
         self.heal()?;
         let target = self.load.acknowledged() + PROGRESS;
-        let went_on = self.settle("no progress after everything was healed", |load| {
+        let went_on = self.settle("no progress after all faults were healed", |load| {
             load.acknowledged() >= target
         });
         self.report.acknowledged = self.load.acknowledged();
         went_on?;
         self.load.wind_up();
-        self.settle("what was asked in the end found no end", |load| {
+        self.settle("the final requests did not complete", |load| {
             load.is_done()
         })?;
         self.report.acknowledged = self.load.acknowledged();
@@ -41,7 +41,7 @@ impl World {
             });
             let archives: Vec<_> = archives.collect();
             return Err(Violation(format!(
-                "not archived in the end: {archives:?}; {described}"
+                "the archive did not catch up: {archives:?}; {described}"
             )));
         }
         self.check_archived_state()?;
@@ -64,7 +64,7 @@ impl World {
         Ok(())
     }
 
-    /// Waits until this holds of the clients, and the servers agree.
+    /// Runs until the clients satisfy `holds` and the servers agree. On a timeout, reports `otherwise` as a violation.
     fn settle(
         &mut self,
         otherwise: &str,
@@ -125,7 +125,7 @@ impl World {
         Ok(())
     }
 
-    /// All members run and have applied the same.
+    /// Returns whether all members are running and have the same applied index.
     pub(super) fn agree(&self) -> bool {
         let Some(members) = self.membership() else {
             return false;
@@ -143,14 +143,14 @@ impl World {
         })
     }
 
-    /// Where every server stands.
+    /// Describes the state of every server, for violation messages.
     pub(super) fn describe(&self) -> String {
         let hosts = self.hosts.iter().map(|(id, host)| match host.replica() {
             None => format!("{id} is down"),
             Some(replica) => {
                 let status = replica.status();
                 format!(
-                    "{id} {} of term {}, log {}..={}, commit {}, applied {}, voters {:?}, sends {:?}",
+                    "{id} {} in term {}, log {}..={}, commit {}, applied {}, voters {:?}, replication {:?}",
                     status.role,
                     status.term,
                     status.first_index,

@@ -1,4 +1,4 @@
-//! One simulated machine: a disk, a clock that does not run exactly, and while it runs a replica of each shard.
+//! One simulated machine: a disk, a drifting clock and, while it is running, a replica of each shard.
 
 use super::archive;
 use super::coverage::Coverage;
@@ -25,12 +25,12 @@ use strata::store::{self, StoreError, images, owner::OwnerError};
 use strata::transfer::Captures;
 use strata::types::{ClusterId, ServerId, ShardId};
 
-/// Milliseconds between two ticks of a replica, by its own clock.
+/// Tick interval of a replica in milliseconds, by its own clock.
 pub const TICK_MS: u64 = 10;
 const ELECTION_TICKS: u32 = 20;
-/// After so many batches of a shard, those that hold up the log are asked to let it go.
+/// Every this many batches of a shard, the shards that prevent log truncation are asked to checkpoint.
 const ASK_EVERY: u64 = 16;
-/// A lease lasts an election timeout less what two clocks may differ by in that time, and then some.
+/// A lease lasts an election timeout, minus the possible clock drift in that time and a safety margin.
 const LEASE_MS: u64 = ELECTION_TICKS as u64 * TICK_MS * 3 / 4;
 
 pub struct Host {
@@ -38,7 +38,7 @@ pub struct Host {
     segments: Segments,
     pub(super) disk: SimDisk,
     layout: Layout,
-    /// By shard; none while it is off.
+    /// One replica per shard. Empty while the server is down.
     pub replicas: Vec<Replica>,
     log: Option<DeltaLog>,
     /// The last entry that each shard has written to the log.
@@ -46,36 +46,37 @@ pub struct Host {
     /// The last entry of each shard when the log was last synced.
     pub durable: Vec<EntryId>,
     checkpoints: Vec<Checkpoints>,
-    /// What the replicas' states still lack.
+    /// The parts of the replicas' states that are not loaded yet.
     rests: Vec<Rest>,
     captures: Vec<Captures>,
-    /// What the thread for images has yet to do, the first of it under way.
+    /// The job queue of the snapshot thread, which writes checkpoints and installs snapshots. The first job is in
+    /// progress.
     images: VecDeque<(ShardId, Effect)>,
-    /// A checkpoint was committed, and the log was not cut yet.
+    /// Whether a checkpoint has been committed but the log has not been truncated yet.
     committed: bool,
-    /// Counts starts; what belongs to an earlier one is void.
+    /// Number of starts. Events for an earlier incarnation are dropped.
     pub life: u64,
-    /// Its clock gains or loses so many thousandths.
+    /// The clock drift, in parts per thousand.
     pub drift: i64,
-    /// Its clock at the last tick.
+    /// The local time of the last tick.
     pub ticked_ms: u64,
-    /// Stands still until then.
+    /// The server is paused until this time.
     pub paused_until: u64,
-    /// A checkpoint file in which a bit turned over.
+    /// A checkpoint file with a flipped bit.
     pub(super) rotten: Option<String>,
 }
 
-/// What a step led to.
+/// The effects of one step, which the simulation must deliver.
 #[derive(Default)]
 pub struct Consequences {
     pub send: Vec<(ServerId, Message)>,
-    /// Inputs for the replica of a shard, which come back from storage, or from another shard, after so many milliseconds.
+    /// Inputs from storage or from another shard, each with its delay in milliseconds and its target shard.
     pub later: Vec<(u64, ShardId, Input)>,
     pub answers: Vec<(Ticket, Result<Answer, ApiError>)>,
-    /// The thread for images has begun something that takes so long.
+    /// The duration in milliseconds of a job that the snapshot thread has started.
     pub image_work: Option<u64>,
     pub archive: Vec<(ShardId, Order)>,
-    /// A global snapshot is to begin, with a higher number than this one.
+    /// Requests a global snapshot with a higher number than this one.
     pub snapshot_after: Option<u64>,
     pub coverage: Coverage,
 }
@@ -90,7 +91,7 @@ pub enum HostError {
 }
 
 impl HostError {
-    /// Whether the disk failed, which the simulation asked for.
+    /// Returns whether this is a disk error, which the simulation injects on purpose.
     pub fn is_disk(&self) -> bool {
         matches!(
             self,
@@ -117,7 +118,7 @@ impl Host {
             raft: raft::Config {
                 id,
                 members,
-                // Another one for each server: whoever leads first decides.
+                // Each server proposes a different id, and the first leader's wins.
                 cluster: Some(ClusterId(seed.rotate_left(8) ^ id.0)),
                 election_ticks: ELECTION_TICKS,
                 heartbeat_ticks: 5,
@@ -161,7 +162,7 @@ impl Host {
             config,
             segments: Segments::of(options.segment_bytes),
             disk: SimDisk::new(),
-            layout: Layout::even(options.shards.into()).expect("a possible number of shards"),
+            layout: Layout::even(options.shards.into()).expect("a valid number of shards"),
             replicas: Vec::new(),
             log: None,
             written: Vec::new(),
@@ -179,15 +180,17 @@ impl Host {
         }
     }
 
-    /// Starts the replica from what is on disk; returns the bytes of a torn tail. Like the program, it numbers its
-    /// starts by the time, so that a server that lost its disk does not take its own old commands for new ones.
+    /// Starts the replicas from the disk, and returns the length of the log's torn tail. Like the real server, it
+    /// derives the boot number from the time, so that a server that lost its disk does not mistake its old commands for
+    /// new ones.
     pub fn start(&mut self, now_ms: u64) -> Result<u64, HostError> {
         self.life += 1;
         let policy = Policy::default();
         let disk = Arc::new(self.disk.clone());
         let (id, layout) = (self.config.raft.id, &self.layout);
         let opened = store::open_shards_as(id, layout, disk, self.segments, now_ms + 1, policy, 1)?;
-        // Every other time it serves before it has loaded its state. Loaded whole, a broken one is refused.
+        // Every second start loads the state lazily. So does a corrupt server, because an eager load would reject its
+        // state.
         let later = self.life.is_multiple_of(2) || self.is_rotten();
         let recovered = match later {
             true => opened.load_shards_later(self.config.memory)?,
@@ -230,22 +233,23 @@ impl Host {
         !self.replicas.is_empty()
     }
 
-    /// That of the first shard, while it runs.
+    /// Returns the replica of the first shard, if the server is running.
     pub fn replica(&self) -> Option<&Replica> {
         self.replicas.first()
     }
 
-    /// The machine's own time.
+    /// Converts simulation time to this machine's local time.
     pub fn clock(&self, now_ms: u64) -> u64 {
         (now_ms as i64 + now_ms as i64 * self.drift / 1_000).max(0) as u64
     }
 
-    /// The process ends; with `power`, so does the machine, and what was not synced may be gone. False if it was off.
+    /// Kills the process. With `power`, the machine also loses power and may lose unsynced writes. Returns false if the
+    /// server was already down.
     pub fn stop(&mut self, power: bool, seed: u64, coverage: &mut Coverage) -> bool {
         self.count_resent(coverage);
         let replicas = std::mem::take(&mut self.replicas);
         let Some(replica) = replicas.first() else {
-            // It may have failed to start.
+            // The server may have failed to start.
             self.disk.kill();
             return false;
         };
@@ -271,7 +275,7 @@ impl Host {
         true
     }
 
-    /// Tries on copies of this folder what must be refused.
+    /// Checks that damaged copies of this server's data directory are rejected.
     pub fn try_misuse(&self) -> Result<(), Violation> {
         misuse::try_all(self.config.raft.id, &self.layout, &self.disk, self.segments)
     }
@@ -283,29 +287,29 @@ impl Host {
         }
     }
 
-    /// A new disk; from now on the server waits to be added.
+    /// Replaces the disk with an empty one. From then on, the server waits to be added to the cluster.
     pub fn wipe(&mut self) {
         self.disk = SimDisk::new();
         self.rotten = None;
         self.config.raft.members.clear();
     }
 
-    /// From the k-th change of the disk on, everything fails.
+    /// Makes the disk fail after this many mutations. `None` clears the fault.
     pub fn fail_disk(&self, after: Option<u64>) {
         self.disk
             .crash_at(after.map(|after| self.disk.steps() + after));
     }
 
-    /// Steps the replica and does what it asks of storage. Storage answers later, and a crash may come before.
+    /// Steps the replica and performs its storage effects. Completions are delivered later, so a crash may come first.
     pub fn step(&mut self, shard: ShardId, input: Input) -> Result<Consequences, HostError> {
         if matches!(input, Input::Stored { .. })
             && let Some(log) = &mut self.log
         {
-            // The sync ends now: a crash before this moment loses what was appended, or a part of it.
+            // The sync completes now. A crash before this point loses some or all of the appended entries.
             log.sync().map_err(StoreError::from)?;
             self.durable.clone_from(&self.written);
         }
-        // A little of what nobody asked for is loaded with every step.
+        // Each step also loads a little more of the state in the background.
         self.rests.retain(Rest::load_next);
         let follows = images::in_files(&mut self.checkpoints[shard.place()], &input);
         let replica = &mut self.replicas[shard.place()];
@@ -408,7 +412,7 @@ impl Host {
         self.image_work() == Some("crash-in-checkpoint")
     }
 
-    /// Whether a crash within what the thread for images does now would be of interest, and by which name.
+    /// Returns the coverage path for a crash during the snapshot thread's current job, if that crash is interesting.
     pub fn image_work(&self) -> Option<&'static str> {
         match &self.images.front()?.1 {
             Effect::WriteCheckpoint { .. } => Some("crash-in-checkpoint"),
@@ -417,7 +421,7 @@ impl Host {
         }
     }
 
-    /// How long the thread for images takes for what is next, if there is anything.
+    /// Returns the duration of the snapshot thread's next job, if there is one.
     fn next_takes_ms(&self) -> Option<u64> {
         let (_, effect) = self.images.front()?;
         Some(match effect {
@@ -427,7 +431,7 @@ impl Host {
         })
     }
 
-    /// Does what the thread for images had begun; the answer, and how long the next work takes.
+    /// Completes the snapshot thread's current job. Returns its result and the duration of the next job.
     pub fn finish_image_work(
         &mut self,
         coverage: &mut Coverage,

@@ -1,16 +1,24 @@
-//! A cluster in one thread: the real replicas on simulated disks, network and clocks.
+//! Deterministic simulation of a strata cluster: the real replicas run in one thread, on simulated disks, network and
+//! clocks.
 //!
-//! [`run`] plays one seed. Everything random comes from the seed and everything is ordered, so the same seed gives
-//! the same trace ([`Report::trace`]). Messages are lost, doubled, delayed and reordered; links are cut, also in
-//! one direction and for long enough that the log is compacted meanwhile; servers crash, also in the middle of
-//! writing a checkpoint, installing an image or syncing the log, and lose what was not synced; they stand still, their
-//! clocks drift, their disks fail; members are added, removed and replaced. Some clusters have several shards, between
-//! which amounts travel ([`purses`]). Each seed also draws its own subset of the faults in [`swarm`].
+//! [`run`] simulates one seed. All randomness comes from the seed and all events are totally ordered, so a seed always
+//! gives the same trace ([`Report::trace`]). The simulation injects these faults:
 //!
-//! After each event the safety properties of Raft are checked ([`invariants`]); at the end everything is
-//! healed, and the cluster must make progress, agree, hold every acknowledged append and transfer once and have been
-//! linearizable ([`clients`]). Some clusters are then lost as a whole and restored, more than once ([`losses`]).
-//! [`campaign`] plays many seeds. Whoever has other clients gives them as a [`Load`].
+//! - Messages are lost, duplicated, delayed and reordered.
+//! - Links are cut, possibly in one direction only, and for long enough that the log is compacted in the meantime.
+//! - Servers crash and lose unsynced writes, including while they write a checkpoint, install a snapshot or sync the
+//!   log.
+//! - Servers pause, their clocks drift, and their disks fail.
+//! - Members are added, removed and replaced.
+//!
+//! Some clusters have several shards, with transfers between them ([`cross_shard`]). Each seed also enables its own
+//! subset of the faults in [`swarm`].
+//!
+//! Raft's safety properties are checked after each event ([`invariants`]). At the end, all faults are healed. The
+//! cluster must then make progress, converge, contain every acknowledged append and transfer exactly once, and have a
+//! linearizable history ([`clients`]). Some clusters are then lost entirely and restored, more than once ([`losses`]).
+//!
+//! [`campaign`] runs many seeds. To use other clients, implement [`Load`].
 
 mod accounts;
 mod archive;
@@ -40,27 +48,27 @@ pub use options::Options;
 use clients::Clients;
 use world::World;
 
-/// How a run went.
+/// The result of simulating one seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     pub seed: u64,
     pub violation: Option<Violation>,
-    /// Hash over every event.
+    /// A hash of the sequence of events.
     pub trace: u64,
     pub events: u64,
     pub simulated_ms: u64,
     pub acknowledged: u64,
-    /// The checker ran out of its budget.
+    /// Whether the checker exceeded its budget.
     pub undecided: bool,
     pub coverage: Coverage,
 }
 
-/// Plays one seed.
+/// Simulates one seed with the default clients.
 pub fn run(seed: u64, options: &Options) -> Report {
     run_with(seed, options, Box::new(Clients::new(options.clients)))
 }
 
-/// Plays one seed with these clients.
+/// Simulates one seed with the given clients.
 pub fn run_with(seed: u64, options: &Options, load: Box<dyn Load>) -> Report {
     let mut world = World::new(seed, options.clone(), load);
     let result = world.play().and_then(|()| world.play_losses());

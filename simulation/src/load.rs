@@ -1,4 +1,4 @@
-//! Who asks for things in a simulation.
+//! The interface between the simulation and its clients.
 
 use super::invariants::Violation;
 use strata::api::{Answer, ApiError, Request};
@@ -6,16 +6,16 @@ use strata::machine::Machine;
 use strata::replica::Ticket;
 use strata::types::ServerId;
 
-/// Clients, each with at most one request under way, that judge in the end what they were told. Whatever is
-/// random they `draw`, a number below the one that they say, so that the same seed gives the same run.
+/// A set of clients, each with at most one request in flight, that checks its results at the end. For a seed to be
+/// reproducible, all randomness must come from `draw`, where `draw(n)` returns a number below `n`.
 pub trait Load {
-    /// How many clients there are.
+    /// Returns the number of clients.
     fn clients(&self) -> usize;
 
-    /// Whether a client waits for nothing.
+    /// Returns whether a client has no request in flight.
     fn is_idle(&self, client: usize) -> bool;
 
-    /// The next request of an idle client, and whom it asks; nothing now if it has none.
+    /// Returns the next request of an idle client and the server to send it to, or `None` if it has none right now.
     fn ask(
         &mut self,
         client: usize,
@@ -24,24 +24,25 @@ pub trait Load {
         draw: &mut dyn FnMut(u64) -> u64,
     ) -> Option<(ServerId, Ticket, Request)>;
 
-    /// A request was answered, or its server is not there.
+    /// Called when a request gets a response, or when its server refuses the connection.
     fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, now_ms: u64);
 
-    /// A server is gone: nobody will hear of what was asked of it.
+    /// Called when a server has exited. Its pending requests will never get a response.
     fn server_gone(&mut self, server: ServerId, now_ms: u64);
 
-    /// How many requests took effect for certain.
+    /// Returns the number of requests that definitely took effect.
     fn acknowledged(&self) -> u64;
 
-    /// Everything is healed, and the cluster makes progress: time for what is asked in the end.
+    /// Called once all faults are healed and the cluster makes progress. The clients should now issue their final
+    /// requests.
     fn wind_up(&mut self) {}
 
-    /// Whether all of that was asked and answered.
+    /// Returns whether all final requests have completed.
     fn is_done(&self) -> bool {
         true
     }
 
-    /// At the end, with the state that all servers hold: whether everything was right. `None`: that could not be
-    /// decided.
+    /// Checks the results at the end, given the state that all servers agree on. Returns `None` if the check is
+    /// inconclusive.
     fn judge(&mut self, machine: &Machine) -> Option<Result<(), Violation>>;
 }

@@ -1,7 +1,8 @@
-//! A cluster is lost as a whole and restored, again and again, each time in one of the ways in which operators do it.
+//! Loses the whole cluster and restores it from the archive repeatedly, each time by one of the procedures that
+//! operators use.
 //!
-//! Whoever leads must archive, also a server that joined with an empty disk. What was acknowledged and said to be archived must come
-//! back, and so must all that came back before.
+//! Every leader must archive, including one that joined with an empty disk. Each restore must recover all acknowledged
+//! writes that were reported as archived, and everything that earlier restores recovered.
 
 use super::host::Host;
 use super::invariants::Violation;
@@ -16,25 +17,25 @@ use strata::raft::Change;
 use strata::replica::{Admin, Ticket};
 use strata::types::ServerId;
 
-/// An operator asks again after so long.
+/// Interval at which an operator retries a request.
 const AGAIN_MS: u64 = 300;
-/// The server that is to lead in the end; where one comes without data, it is this one.
+/// The server that should be the leader at the end. If a server joins without data, it is this one.
 const NEWCOMER: ServerId = ServerId(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Three,
     Five,
-    /// One of three starts on an empty disk.
+    /// One of three servers starts with an empty disk.
     Late,
-    /// Before that, it tries a folder that is restored from the cluster of the other two.
+    /// Like `Late`, but the third server first tries a data directory restored from the archive of the other two.
     Stranger,
-    /// One is restored, and two are added.
+    /// One server is restored, and two are added.
     One,
     Replaced,
 }
 
-/// The last two change members, which those of several shards don't.
+/// All restore procedures. The last two change the membership, which sharded clusters do not do here.
 const WAYS: [Way; 6] = [
     Way::Three,
     Way::Five,
@@ -44,7 +45,7 @@ const WAYS: [Way; 6] = [
     Way::Replaced,
 ];
 
-/// Writes a new key each time, and waits for no answer.
+/// A client that writes a new key each time, without waiting for responses.
 struct Writes {
     last: Ticket,
     acknowledged: Rc<RefCell<BTreeMap<Ticket, Answer>>>,
@@ -88,7 +89,7 @@ impl Load for Writes {
     }
 
     fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, _now_ms: u64) {
-        // Higher tickets are the operator's.
+        // Higher tickets belong to admin requests.
         let answer = result.ok().filter(|_| ticket <= self.last);
         self.acknowledged
             .borrow_mut()
@@ -109,7 +110,7 @@ impl Load for Writes {
             .find(|key| machine.get(key).is_none());
         Some(lost.map_or(Ok(()), |key| {
             Err(Violation(format!(
-                "{key} was archived, and does not come back"
+                "{key} was archived, but is missing after a restore"
             )))
         }))
     }
@@ -140,7 +141,7 @@ impl World {
         Ok(())
     }
 
-    /// If all were lost now.
+    /// Checks what a restore would recover if all servers were lost now.
     fn judge_loss(
         &mut self,
         acknowledged: &RefCell<BTreeMap<Ticket, Answer>>,
@@ -168,7 +169,7 @@ impl World {
             self.set_up(ServerId(id), restored.contains(&id).then_some(&voters))?;
         }
         self.archive.forget_cluster();
-        // Messages get lost, the archive breaks off, and servers crash while they install images.
+        // Enable faults: message loss, archive outages, and crashes during snapshot installation.
         self.network.healed = false;
         self.start_all()?;
         self.pass(500, 1_000)?;
@@ -190,11 +191,11 @@ impl World {
             )?,
             Way::Three | Way::Five | Way::Late => {}
         }
-        self.insist("the servers don't agree", None, Self::agree)?;
-        // Several shards spread their leaders by themselves.
+        self.insist("the servers did not converge", None, Self::agree)?;
+        // A sharded cluster balances its leaders automatically.
         if self.options.shards == 1 {
             let hand_over = Some(Admin::Transfer(Some(NEWCOMER)));
-            self.insist("the newcomer does not lead", hand_over, |world| {
+            self.insist("the new server did not become the leader", hand_over, |world| {
                 world.leader() == Some(NEWCOMER)
             })?;
         }
@@ -202,7 +203,7 @@ impl World {
         self.pass(0, 400)
     }
 
-    /// A new machine, with a folder that is restored for these voters, or an empty one.
+    /// Creates a machine whose data directory is restored for these voters, or empty if there are none.
     fn set_up(
         &mut self,
         id: ServerId,
@@ -222,7 +223,8 @@ impl World {
         Ok(())
     }
 
-    /// Its log ends in a higher term than the others', so it would win the election that their restart brings.
+    /// Starts a server from a different lineage. Its log ends with a higher term, so it would win the election after
+    /// the others restart.
     fn try_stranger(&mut self, voters: &BTreeSet<ServerId>) -> Result<(), Violation> {
         self.await_archived()?;
         self.stranger = Some(NEWCOMER);
@@ -240,7 +242,7 @@ impl World {
 
     fn bring_in(&mut self, id: ServerId, change: Change) -> Result<(), Violation> {
         self.insist(
-            "a server is not added",
+            "a server was not added",
             Some(Admin::Change(change)),
             |world| {
                 world
@@ -250,10 +252,10 @@ impl World {
         )
     }
 
-    /// Until more was written, and leaders say that it is archived.
+    /// Runs until more writes have been acknowledged and the leaders report them as archived.
     fn await_archived(&mut self) -> Result<(), Violation> {
         let more = self.load.acknowledged() + 5;
-        self.insist("nothing is written", None, |world| {
+        self.insist("no writes were acknowledged", None, |world| {
             world.load.acknowledged() >= more
         })?;
         let replicas = self.hosts.values().filter_map(Host::replica);
@@ -261,7 +263,7 @@ impl World {
             .map(|replica| replica.machine().applied())
             .fold(0, u64::max);
         let now_ms = self.now_ms;
-        self.insist("nothing is archived", None, |world| {
+        self.insist("the writes were not archived", None, |world| {
             world.archive.claimed >= applied || world.archive.claimed_snapshot() > now_ms
         })
     }
@@ -271,7 +273,7 @@ impl World {
         self.until(end, |_| false)
     }
 
-    /// Waits until something holds, and asks the leader for it meanwhile.
+    /// Runs until a condition holds, repeating an admin request to the leader in the meantime.
     fn insist(
         &mut self,
         otherwise: &str,

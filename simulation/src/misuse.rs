@@ -1,5 +1,5 @@
-//! What may be done to the data folder of a stopped server, tried on copies of it: each must be refused, or
-//! acknowledged entries would be gone without a word.
+//! Simulates operator mistakes on copies of a stopped server's data directory. The server must reject each copy, or
+//! acknowledged entries would be lost silently.
 
 use super::invariants::Violation;
 use std::io;
@@ -11,7 +11,7 @@ use strata::shards::Layout;
 use strata::store::{self, StoreError};
 use strata::types::ServerId;
 
-/// Tries all of it on the folder of this server, which ended while nothing was wrong with its disk.
+/// Tries every mistake on the data of a server that exited with a healthy disk.
 pub fn try_all(
     server: ServerId,
     layout: &Layout,
@@ -28,7 +28,7 @@ pub fn try_all(
             Ok(_) => Err(Violation(format!("{server} started on a copy {what}"))),
         }
     };
-    refused("of another's folder", ServerId(server.0 + 1), disk.fork())?;
+    refused("of another server's data directory", ServerId(server.0 + 1), disk.fork())?;
     let failed = |error: io::Error| Violation(format!("{server} left no log: {error}"));
     let last = disk.list(log::FOLDER).map_err(failed)?.pop();
     let last = last.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))?;

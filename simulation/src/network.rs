@@ -1,4 +1,4 @@
-//! The simulated network: what is cut, lost, doubled and late.
+//! The simulated network, with partitions and lost, duplicated and delayed messages.
 
 use rand::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strata::raft::{AppendResult, Message};
 use strata::types::ServerId;
 
-/// More messages than this in a second of simulated time, between all servers, are a storm.
+/// Maximum number of messages per simulated second between all servers. More is reported as a message storm.
 pub const STORM: u64 = 20_000;
 
 /// The kinds of messages that a filter can drop.
@@ -38,13 +38,13 @@ impl MessageKind {
 
 #[derive(Default)]
 pub struct Network {
-    /// Until when messages of a kind are dropped on their way from and to a server.
+    /// For a server and a kind of message, the time until which such messages from and to it are dropped.
     filters: BTreeMap<(ServerId, MessageKind), u64>,
     cut: BTreeSet<(ServerId, ServerId)>,
-    /// Everything works from now on.
+    /// Whether all faults have been healed and no new ones are injected.
     pub healed: bool,
     second: u64,
-    /// Messages in this second.
+    /// Number of messages sent in the current second.
     pub sent: u64,
 }
 
@@ -79,7 +79,7 @@ impl Network {
         self.cut.clear();
     }
 
-    /// Cuts one server off: what it sends, what it hears, or both.
+    /// Isolates one server by dropping its outgoing messages, its incoming messages, or both.
     pub fn isolate(&mut self, id: ServerId, others: &[ServerId], outgoing: bool, incoming: bool) {
         for &other in others.iter().filter(|&&other| other != id) {
             if outgoing {
@@ -91,7 +91,7 @@ impl Network {
         }
     }
 
-    /// Cuts the servers into two sides.
+    /// Partitions the servers into two random groups.
     pub fn divide(&mut self, servers: &[ServerId], rng: &mut Pcg64Mcg) {
         let side: BTreeSet<ServerId> = servers
             .iter()
@@ -107,7 +107,7 @@ impl Network {
         }
     }
 
-    /// When the copies of a message arrive, in milliseconds from now; none: it is lost.
+    /// Returns the delay in milliseconds of each copy of a message. The list is empty if the message is lost.
     pub fn send(&mut self, now_ms: u64, rng: &mut Pcg64Mcg) -> Vec<u64> {
         if now_ms / 1_000 != self.second {
             (self.second, self.sent) = (now_ms / 1_000, 0);

@@ -1,5 +1,5 @@
-//! What one run of the simulation is like. Much of it is drawn from the seed, so that many seeds try many settings
-//! together.
+//! The configuration of one simulation. Most of it is derived from the seed, so that many seeds cover many combinations
+//! of settings.
 
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -7,40 +7,40 @@ use strata::replica::{CaptureBy, Retention};
 
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Voters at the start.
+    /// Number of initial voters.
     pub servers: u64,
-    /// Servers that wait to be added.
+    /// Number of spare servers that wait to be added.
     pub spares: u64,
     /// Simulated milliseconds with faults, before healing.
     pub faulty_ms: u64,
-    /// Bound for recovery and progress after healing.
+    /// Time limit for recovery and progress after healing.
     pub heal_ms: u64,
     pub clients: u64,
     pub checkpoint_entries: u64,
     pub retention: Retention,
     pub capture: CaptureBy,
-    /// Whether reads are answered by lease.
+    /// Whether reads are served under a leader lease.
     pub lease: bool,
     pub segment_bytes: u64,
     pub chunk_bytes: usize,
-    /// Bytes per tick that images may take; `None`: no limit.
+    /// Maximum bytes per tick for snapshot transfers. `None` means unlimited.
     pub transfer_rate: Option<u64>,
     /// Whether the membership changes.
     pub changes: bool,
-    /// Raft groups on the same servers.
+    /// Number of Raft groups on the same servers.
     pub shards: u16,
     /// Whether there is an archive.
     pub archive: bool,
-    /// Of entries that are on their way to a follower.
+    /// Maximum bytes of entries in flight to a follower.
     pub inflight_bytes: usize,
-    /// Of the state, so many bytes are to be in memory; `None`: all.
+    /// Maximum bytes of the state to keep in memory. `None` means all of it.
     pub memory: Option<u64>,
-    /// How often all is lost in the end, and comes back from the archive.
+    /// How many times the whole cluster is lost and restored from the archive at the end.
     pub losses: u64,
 }
 
 impl Options {
-    /// One cluster in six has several shards, and an archive; its members stay.
+    /// Gives one cluster in six several shards, an archive, and a fixed membership.
     fn with_shards(self, drawn: u64) -> Self {
         match drawn {
             0 => Self {
@@ -53,7 +53,7 @@ impl Options {
         }
     }
 
-    /// The settings of a seed.
+    /// Derives the options from a seed.
     pub fn of(seed: u64) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed ^ 0x5eed_0f0f_0717_1045);
         let mut draw = |below: u64| rng.next_u64() % below;
@@ -87,7 +87,7 @@ impl Options {
         }
         .with_shards(draw(6));
         Self {
-            // So few that they are what ends a window, and not its number of messages.
+            // With the small value, the byte limit fills the replication window before the message limit does.
             inflight_bytes: [300, 16_384][draw(2) as usize],
             memory: (draw(3) == 0).then_some(12_000),
             losses: if options.archive && draw(4) == 0 {

@@ -1,4 +1,5 @@
-//! Amounts that travel between shards all the time: together with what is under way, they must stay what they were.
+//! Continuous transfers between shards. The balances plus the amounts in flight must always add up to the initial
+//! total.
 
 use super::invariants::Violation;
 use std::collections::BTreeMap;
@@ -7,15 +8,16 @@ use strata::machine::{Machine, Message};
 use strata::replica::Ticket;
 use strata::types::ShardId;
 
-/// Tickets of these requests begin here, those of operators there; those of clients are lower.
+/// The first ticket of cross-shard requests. Client tickets are lower.
 pub const TICKETS: Ticket = 1 << 62;
+/// The start of the ticket range for admin requests.
 pub const OTHERS: Ticket = 1 << 63;
 const KEY: &str = "purse";
 const BALANCE: i64 = 1_000;
 
-/// One purse in each shard.
+/// One account in each shard.
 pub struct Purses {
-    /// Whether it is known to be there.
+    /// Whether each shard's account is known to exist.
     open: Vec<bool>,
     opening: BTreeMap<Ticket, ShardId>,
     asked: u64,
@@ -32,7 +34,7 @@ impl Purses {
         }
     }
 
-    /// The next request, and the shard that it is for. None moves before all are open.
+    /// Returns the next request and its shard. Transfers begin only when all accounts are open.
     pub fn ask(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (Ticket, ShardId, KvOp) {
         self.asked += 1;
         let ticket = TICKETS + self.asked;
@@ -71,7 +73,7 @@ impl Purses {
         }
     }
 
-    /// At the end, or at a global snapshot, with the state of each shard.
+    /// Checks the total, given the state of each shard at the end or at a global snapshot.
     pub fn check(machines: &[&Machine]) -> Result<(), Violation> {
         let held = machines.iter().filter_map(|machine| {
             let balance = machine.get(KEY)?;
@@ -100,7 +102,7 @@ impl Purses {
         match total == wanted {
             true => Ok(()),
             false => Err(Violation(format!(
-                "the purses hold {held:?}, {under_way} is under way between them, and {wanted} was put in"
+                "the shards' accounts hold {held:?} and {under_way} is in flight between them, but the total should be {wanted}"
             ))),
         }
     }

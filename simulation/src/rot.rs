@@ -1,4 +1,5 @@
-//! Bits on a disk that turn over while a server is off. It comes back without noticing, and finds them when it loads that part.
+//! Bit rot: flips a bit on disk while a server is down. The server starts normally, and detects the corruption when it
+//! loads that block.
 
 use super::host::Host;
 use super::world::World;
@@ -6,11 +7,12 @@ use strata::checkpoint::Manifest;
 use strata::checkpoint::file::Reader;
 use strata::types::ServerId;
 
-/// One start in so many.
+/// One restart in this many has bit rot.
 const ROT: u64 = 12;
 
 impl Host {
-    /// Turns a bit of the first shard's checkpoint over; `None`: a start would notice it, or there is nothing to turn over.
+    /// Flips a bit in the first shard's checkpoint, and returns the file's name. Returns `None` if startup would detect
+    /// it, or if there is no data.
     fn rot(&self, random: u64) -> Option<String> {
         let chain = Manifest::read(&self.disk).ok()?.chain();
         if chain.is_empty() || chain.iter().any(|file| file.proved.is_none()) {
@@ -26,7 +28,7 @@ impl Host {
         self.disk.corrupt(&name, offset).then_some(name)
     }
 
-    /// Whether a file with a wrong bit is still there, or the state that came of it.
+    /// Returns whether the corrupt file still exists, or a replica's state is corrupt because of it.
     pub fn is_rotten(&self) -> bool {
         let file = self.rotten.as_ref();
         let is_there = file.is_some_and(|name| strata::disk::Disk::open(&self.disk, name).is_ok());
@@ -39,8 +41,8 @@ impl Host {
 }
 
 impl World {
-    /// Perhaps, and only where all others are sound: two that lose their states may have been the last that had something. A
-    /// restored server may be the only one.
+    /// Occasionally corrupts a server, but only if no other is corrupt: two servers that lose their state may have held
+    /// the last copies of an entry. A restored cluster is exempt, because it may have a single server.
     pub(super) fn perhaps_rot(&mut self, id: ServerId) {
         let is_sound = !self.hosts.values().any(Host::is_rotten);
         if self.network.healed || self.is_restored || !is_sound || self.random(ROT) > 0 {

@@ -28,9 +28,9 @@ pub struct Swarm {
     pub delta_snapshots: bool,
     /// Whether the clients stop before the faults are healed, so that followers must catch up in an idle cluster.
     pub idle_recovery: bool,
-    /// Maximum extra duration of a sync of the log.
+    /// Maximum extra duration of a log sync.
     max_sync_delay_ms: u64,
-    /// Maximum extra time until a shard hears of a global snapshot from another shard on its server.
+    /// Maximum extra delay until a shard learns of a global snapshot from another shard on its server.
     max_marker_delay_ms: u64,
     /// Whether leaders are isolated with uncommitted entries, often just after their election.
     leader_churn: bool,
@@ -124,7 +124,7 @@ impl World {
         }
         let writes = self.random(2) * self.random(MAX_BURST_WRITES);
         for _ in 0..writes {
-            // It takes an entry of the log and changes nothing that a client could see.
+            // This uses a log entry without changing anything that a client could see.
             let request = Request {
                 op: KvOp::Delete {
                     key: "0-burst".into(),
@@ -143,7 +143,7 @@ impl World {
         }
     }
 
-    /// Returns by how much this seed delays an input that a server sends to itself.
+    /// Returns this seed's extra delay for an input that a server sends to itself.
     pub(super) fn extra_delay_ms(&mut self, input: &Input) -> u64 {
         let max_ms = match input {
             Input::Stored { .. } => self.swarm.max_sync_delay_ms,

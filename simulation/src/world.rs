@@ -1,4 +1,4 @@
-//! The one thread in which everything happens: events by time, hosts, network and clients.
+//! The single-threaded event loop of the simulation, which owns the hosts, the network and the clients.
 
 use super::Report;
 use super::archive::Archive;
@@ -23,27 +23,27 @@ pub struct World {
     pub rng: Pcg64Mcg,
     pub now_ms: u64,
     next: u64,
-    /// By time, then by order of creation.
+    /// Pending events, ordered by time and then by creation.
     queue: BTreeMap<(u64, u64), Event>,
     pub hosts: BTreeMap<ServerId, Host>,
     pub network: Network,
     pub(super) archive: Archive,
     pub(super) load: Box<dyn Load>,
-    /// Nobody asks for anything any more.
+    /// Whether the clients have stopped sending requests.
     pub(super) is_over: bool,
     pub(super) purses: Purses,
-    /// By shard.
+    /// The invariant checker of each shard.
     invariants: Vec<Invariants>,
     cuts: Cuts,
     pub report: Report,
     pub admin_tickets: u64,
-    /// Who sent the last piece that each server has of a transfer.
+    /// For each server, the sender of the last snapshot chunk that it received.
     transfers: BTreeMap<ServerId, ServerId>,
-    /// The messages of the current snapshot transfer, by sender, receiver and shard, where transfers are replayed.
+    /// The messages of the current snapshot transfer, by sender, receiver and shard, if transfers are replayed.
     pub(super) recorded_transfers: BTreeMap<(ServerId, ServerId, ShardId), Vec<Message>>,
-    /// The cluster came from the archive.
+    /// Whether the cluster was restored from the archive.
     pub(super) is_restored: bool,
-    /// A server on a folder of another lineage: what holds among the others does not concern it.
+    /// A server with data from another lineage, which is exempt from the invariants.
     pub(super) stranger: Option<ServerId>,
 }
 
@@ -100,7 +100,7 @@ impl World {
         self.finish()
     }
 
-    /// All servers and disks are gone, with all that was under way.
+    /// Discards all servers, disks and pending events.
     pub(super) fn lose_everything(&mut self) {
         self.hosts.clear();
         self.queue.clear();
@@ -110,7 +110,7 @@ impl World {
         (self.is_restored, self.is_over) = (true, false);
     }
 
-    /// Servers and clients begin.
+    /// Starts all servers and clients.
     pub(super) fn start_all(&mut self) -> Result<(), Violation> {
         for id in self.ids() {
             self.start(id)?;
@@ -125,7 +125,7 @@ impl World {
         Ok(())
     }
 
-    /// Goes on until then, or until `stop` says so.
+    /// Processes events until `end_ms`, or until `stop` returns true.
     pub(super) fn until(
         &mut self,
         end_ms: u64,
@@ -148,22 +148,23 @@ impl World {
         Ok(())
     }
 
-    /// The process of a server ends; with `power`, its machine's power goes.
+    /// Kills a server's process. With `power`, its machine also loses power.
     pub fn stop(&mut self, id: ServerId, power: bool) {
         let seed = self.rng.next_u64();
         let coverage = &mut self.report.coverage;
-        let host = self.hosts.get_mut(&id).expect("a server");
+        let host = self.hosts.get_mut(&id).expect("the server exists");
         if host.stop(power, seed, coverage) {
             self.note(&[2, id.0]);
             self.load.server_gone(id, self.now_ms);
-            // A machine without power refuses no connection.
+            // Peers do not notice a power loss, because a machine without power does not refuse connections.
             if !power {
                 self.suspect(id, false);
             }
         }
     }
 
-    /// The others notice, one after another, that a process has ended; or they err, one of them or all.
+    /// Makes the peers notice, one after another, that a server has exited. With `wrongly`, one or all of them suspect
+    /// it falsely.
     pub fn suspect(&mut self, server: ServerId, wrongly: bool) {
         let mut others = self.ids();
         others.retain(|id| *id != server);
@@ -182,7 +183,7 @@ impl World {
     }
 
     pub fn start(&mut self, id: ServerId) -> Result<(), Violation> {
-        let host = self.hosts.get_mut(&id).expect("a server");
+        let host = self.hosts.get_mut(&id).expect("the server exists");
         let torn = match host.start(self.now_ms) {
             Ok(torn) => torn,
             Err(error) if error.is_disk() && !self.network.healed => {
@@ -191,7 +192,7 @@ impl World {
                 self.schedule_within(20, 500, Event::Restart(id));
                 return Ok(());
             }
-            Err(error) => return Err(Violation(format!("{id} did not come back: {error}"))),
+            Err(error) => return Err(Violation(format!("{id} failed to restart: {error}"))),
         };
         let first_start = host.life == 1;
         let waits = |replica: &Replica| replica.machine().has_waiting();
@@ -221,14 +222,14 @@ impl World {
         self.start(id)
     }
 
-    /// One step of a replica, its effects, and the invariants after it.
+    /// Steps a replica, delivers its effects, and checks the invariants.
     pub fn step(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
         let archived = matches!(input, Input::Archived(_));
         let ticked = matches!(input, Input::Tick { .. });
         if let Input::Request { ticket, request } = &input {
             self.invariants[shard.place()].requested(*ticket, request);
         }
-        let host = self.hosts.get_mut(&id).expect("a server");
+        let host = self.hosts.get_mut(&id).expect("the server exists");
         let outcome = match host.step(shard, input) {
             Ok(outcome) => outcome,
             Err(error) => {
@@ -276,7 +277,7 @@ impl World {
         if self.stranger == Some(id) {
             return Ok(());
         }
-        let host = self.hosts.get_mut(&id).expect("a server");
+        let host = self.hosts.get_mut(&id).expect("the server exists");
         let mut elected = 0;
         let replicas = host.replicas.iter_mut().zip(&host.durable);
         for ((replica, durable), invariants) in replicas.zip(&mut self.invariants) {
@@ -315,7 +316,7 @@ impl World {
         let delays = self.network.send(self.now_ms, &mut self.rng);
         if self.network.sent > STORM {
             return Err(Violation(format!(
-                "more than {STORM} messages within a second; the last one {from} to {to}: {message:?}"
+                "more than {STORM} messages within a second; the last one was from {from} to {to}: {message:?}"
             )));
         }
         match delays.len() {
@@ -330,7 +331,7 @@ impl World {
         Ok(())
     }
 
-    /// Counts what the transfers of images go through.
+    /// Records coverage for snapshot transfers.
     pub(super) fn watch(&mut self, from: ServerId, to: ServerId, message: &Message) {
         match message {
             Message::Offer { .. } if self.hosts[&to].writes_checkpoint() => {
@@ -351,12 +352,12 @@ impl World {
         }
     }
 
-    /// Who leads the highest term, of the first shard.
+    /// Returns the leader of the first shard with the highest term.
     pub fn leader(&self) -> Option<ServerId> {
         Some(self.leading(ShardId(0))?.raft().id())
     }
 
-    /// The replica of a shard that leads the highest term.
+    /// Returns the shard's leader replica with the highest term.
     pub fn leading(&self, shard: ShardId) -> Option<&Replica> {
         self.hosts
             .values()
@@ -366,7 +367,7 @@ impl World {
     }
 
     pub fn host(&mut self, id: ServerId) -> &mut Host {
-        self.hosts.get_mut(&id).expect("a server")
+        self.hosts.get_mut(&id).expect("the server exists")
     }
 
     pub fn ids(&self) -> Vec<ServerId> {
@@ -383,7 +384,7 @@ impl World {
         self.queue.insert((self.now_ms + delay_ms, order), event);
     }
 
-    /// The same after `least_ms`, and up to `spread_ms` later by chance.
+    /// Schedules an event after a minimum delay plus a random part of `spread_ms`.
     pub fn schedule_within(&mut self, least_ms: u64, spread_ms: u64, event: Event) {
         let delay = least_ms + self.random(spread_ms);
         self.schedule(delay, event);

@@ -1,4 +1,4 @@
-//! The whole replica under the simulator: fixed seeds, and a batch of new ones that prints its seed.
+//! Runs the whole replica in the simulator, with fixed seeds and with new seeds that are printed.
 
 use simulation::{Coverage, Options, run};
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ fn assert_holds(seed: u64) -> Coverage {
     let report = run(seed, &Options::of(seed));
     assert_eq!(
         report.violation, None,
-        "shakedown sim --seed {seed}, or STRATA_SIM_SEED={seed} cargo test -p simulation, repeats it"
+        "reproduce with `shakedown sim --seed {seed}` or `STRATA_SIM_SEED={seed} cargo test -p simulation`"
     );
     report.coverage
 }
@@ -26,7 +26,7 @@ fn slow_fixed_seeds_hold_and_reach_every_rare_path() {
             .map(|first| scope.spawn(move || play(first)))
             .collect();
         for player in players {
-            for seen in player.join().expect("a seed broke a rule") {
+            for seen in player.join().expect("a seed violated an invariant") {
                 coverage.add(&seen);
             }
         }
@@ -39,7 +39,7 @@ fn slow_fixed_seeds_hold_and_reach_every_rare_path() {
 
 #[test]
 fn a_cluster_is_lost_and_comes_back_ten_times() {
-    // `STRATA_SIM_SEEDS=500` plays more.
+    // Set `STRATA_SIM_SEEDS=500` to run more seeds.
     let seeds = std::env::var("STRATA_SIM_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         let options = Options {

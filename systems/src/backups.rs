@@ -1,6 +1,6 @@
 //! Backups that are taken at intervals, and the restore of a whole cluster from one of them.
 //!
-//! Unlike an [`Archive`](crate::Archive), which a store keeps up to date by itself, backups are taken by whoever runs the test.
+//! Unlike an [`Archive`](crate::Archive), which a store keeps up to date by itself, backups are taken by the harness.
 
 use crate::Result;
 use async_trait::async_trait;
@@ -14,9 +14,9 @@ pub const INTERVAL_SETTING: &str = "backup.seconds";
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Backup {
-    /// Counts from 1, over failed backups too.
+    /// Sequence number, starting at 1. Failed backups also consume a number.
     pub number: u32,
-    /// The backups that it is an increment to, the full one first. Empty for a full backup.
+    /// The backups that this incremental backup builds on, the full one first. Empty for a full backup.
     pub bases: Vec<u32>,
     /// The servers that it was taken on.
     pub nodes: Vec<NodeId>,
@@ -52,7 +52,7 @@ pub struct BackupPolicy {
     pub timeout: Duration,
     /// Whether every backup is restored after the run, or only the last one and those that faults have used.
     pub verifies_all: bool,
-    /// Whether a backup shows all keys at one moment, or each key at a moment of its own.
+    /// Whether a backup captures all keys at the same instant, rather than each key at a different time.
     pub is_point_in_time: bool,
 }
 
@@ -62,19 +62,19 @@ pub trait Backups: Send + Sync {
     fn policy(&self) -> BackupPolicy;
     /// Returns an error that names a program that backups need and that is not installed.
     fn check_installed(&self) -> Result<()>;
-    /// Takes the next backup, full or incremental. Returns `None` if backups are suspended, or were meanwhile.
+    /// Takes the next backup, full or incremental. Returns `None` if backups are suspended before it finishes.
     async fn take(&self) -> Result<Option<Backup>>;
     /// Returns the backups that have succeeded, the oldest first.
     fn taken(&self) -> Vec<Backup>;
-    /// Returns the newest backup, if it is of the present cluster and not of one that has been lost since.
+    /// Returns the newest backup of the current cluster. Backups of a cluster that has since been lost are ignored.
     fn newest(&self) -> Option<Backup>;
-    /// Abandons the backup that is being taken, and takes none until a restore is complete or [`Self::resume`] is called.
+    /// Abandons the backup in progress, and takes no more until a restore is complete or [`Self::resume`] is called.
     fn suspend(&self);
     fn resume(&self);
-    /// Deletes the files of all backups but these.
+    /// Deletes the files of all backups except those in `kept`.
     async fn remove_except(&self, kept: &[u32]) -> Result<()>;
     /// Replaces the data of all servers, which must be stopped. Clients are refused until the restore is complete.
     async fn restore(&self, backup: &Backup) -> std::result::Result<(), RestoreError>;
-    /// Completes the restore once the servers have been started. Returns whether the data were loaded only now.
+    /// Completes the restore once the servers have been started. Returns whether this step loaded the data.
     async fn load(&self, backup: &Backup) -> std::result::Result<bool, RestoreError>;
 }

@@ -1,18 +1,18 @@
-//! The clocks by which clients stamp their writes: one for the clients of each node.
+//! The clocks that clients use to timestamp their writes. All clients of a node share one clock.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 use testbed::NodeId;
 
-/// Those that are wrong, with the number of their readings.
+/// The skewed clocks by node, each with the number of skewed readings it has produced.
 #[derive(Default)]
 pub struct ClientClocks(Mutex<BTreeMap<NodeId, (Skew, u64)>>);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Skew {
     pub ahead_ms: i64,
-    /// It is wrong and right in turns of this length.
+    /// If set, the clock alternates between skewed and correct, each for this long.
     pub turn: Option<Duration>,
 }
 
@@ -25,12 +25,12 @@ impl ClientClocks {
         self.0.lock().remove(node);
     }
 
-    /// How many requests were given a wrong time since it was set.
+    /// Returns how many requests have received a skewed timestamp since the skew was set.
     pub fn wrong_readings(&self, node: &NodeId) -> u64 {
         self.0.lock().get(node).map_or(0, |(_, readings)| *readings)
     }
 
-    /// Microseconds since 1970.
+    /// Returns the node's client time in microseconds since the Unix epoch.
     pub fn read(&self, node: &NodeId) -> i64 {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
         let is_its_turn = |turn: Duration| (now / turn.as_micros().max(1)).is_multiple_of(2);

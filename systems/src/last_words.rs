@@ -1,13 +1,14 @@
-//! The lines of a log that tell why a program has ended.
+//! Extracts the lines of a log that explain why a program exited.
 
-/// Of the end of a log, so much is looked at: some programs print the stacks of all their threads.
+/// Number of bytes to examine at the end of a log. It is large because some programs print the stacks of all their
+/// threads.
 pub const BYTES: u64 = 256 << 10;
 const LINES: usize = 5;
 const LINE_CHARS: usize = 500;
 /// A log level is among the first words of its line, after a time and perhaps the name of a thread.
 const LEVEL_WORDS: usize = 8;
 
-/// In the line with which a crash begins.
+/// Markers of the first line of a crash report.
 const CRASHES: [&str; 8] = [
     "panicked at",
     "panic: ",
@@ -19,7 +20,8 @@ const CRASHES: [&str; 8] = [
     "Assertion",
 ];
 
-/// Its last lines, and before them the first ones of a crash: the end of a backtrace says nothing.
+/// Returns the last lines of a log, preceded by the first lines of a crash report, because the end of a backtrace is
+/// uninformative.
 pub fn of(log: &str) -> String {
     let lines: Vec<&str> = log.trim_end().lines().collect();
     let tail = lines.len().saturating_sub(LINES);
@@ -60,7 +62,7 @@ pub fn cause(text: &str) -> String {
         }
         None => {
             let worst = unindented(0).max_by_key(|line| severity(line));
-            // A last line without a log level was printed on the way out, and says more than an earlier warning.
+            // A last line without a log level was printed at exit, and is more relevant than an earlier warning.
             let parting = lines
                 .last()
                 .filter(|line| !is_frame(line) && level(&line.to_lowercase()).is_none());
@@ -82,7 +84,7 @@ pub fn one_line(error: &str) -> String {
     }
 }
 
-/// How alarming a log line is, judging by its words.
+/// The severity of a log line, inferred from its words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Severity {
@@ -130,12 +132,13 @@ fn is_frame(line: &str) -> bool {
     line.starts_with([' ', '\t', '#'])
 }
 
-/// Whether a crash begins with this line.
+/// Returns whether a crash report begins with this line.
 pub fn begins_crash(line: &str) -> bool {
     CRASHES.iter().any(|words| line.contains(words))
 }
 
-/// Where the last crash begins: at well-known words, or just before the indented lines with which the log ends.
+/// Returns the index at which the last crash report begins: at a known marker, or just before the indented lines that
+/// end the log.
 fn crash(lines: &[&str]) -> Option<usize> {
     let known = lines
         .iter()

@@ -1,14 +1,14 @@
-//! What is tested: a [`System`] is deployed on nodes and hands out [`Client`]s.
+//! Adapters for the systems under test. A [`System`] is deployed on nodes and creates [`Client`]s.
 //!
-//! An adapter has five methods to write; servers, their status and an administrator's interface come with the traits
-//! [`Servers`], [`Monitor`] and [`Admin`], for systems that have them.
+//! An adapter must implement five methods. Systems that have server processes, a status endpoint or an admin interface
+//! also implement [`Servers`], [`Monitor`] and [`Admin`].
 //!
-//! A client is written per system, a workload per data type. A client never repeats a request, follows
-//! a redirect or hides an error: it returns an [`Outcome`], in which only a *definite* error is a `Fail`.
+//! A client is written per system, and a workload per data type. A client never retries a request, follows a redirect
+//! or hides an error. It returns an [`Outcome`], in which only a *definite* error is a `Fail`.
 //!
-//! [`registry`] knows every system by name. [`strata`] runs our own servers, [`described`] those of any store that a file
-//! describes, [`maelstrom`] programs written for that; [`null`] answers from memory and shows what the harness itself costs.
-//! [`image`] reads the container images that descriptions name.
+//! [`registry`] looks up systems by name. [`strata`] runs this project's reference store, [`described`] any store that
+//! is defined by a YAML file, and [`maelstrom`] programs written for Maelstrom. [`null`] responds from memory, to
+//! measure the harness's own overhead. [`image`] reads the container images that descriptions refer to.
 
 pub mod backups;
 pub mod client_clocks;
@@ -48,7 +48,7 @@ use testbed::{Environment, NodeId, Process};
 pub enum Error {
     #[error(transparent)]
     Testbed(#[from] testbed::Error),
-    /// A setting that the system does not know or accept; the text names it and the allowed values.
+    /// An unknown setting or an invalid value. The message names the setting and the allowed values.
     #[error("{0}")]
     Setting(String),
     #[error("{0}")]
@@ -57,15 +57,15 @@ pub enum Error {
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-#[deprecated(note = "it is text::similar")]
+#[deprecated(note = "use text::similar")]
 pub mod suggest {
     pub use text::similar::{hint, to as nearest};
 }
 
-#[deprecated(note = "it is called Guarantees")]
+#[deprecated(note = "renamed to Guarantees")]
 pub type Meaning = Guarantees;
 
-/// In the place of a default: the server is told nothing of the setting.
+/// Shown as the default of a setting that is not passed to the server unless it is chosen.
 pub const SERVERS_OWN: &str = "the server's own";
 
 /// Documentation of a setting that `--set key=value` accepts.
@@ -77,54 +77,55 @@ pub struct SettingDoc {
     pub help: &'static str,
 }
 
-/// Where the server of a node keeps its data: all of it, and nothing else.
+/// Returns a node's data directory, which holds all of its server's data and nothing else.
 pub fn data_folder(node: &dyn testbed::Node) -> PathBuf {
     node.dir().join("data")
 }
 
-/// Where a system keeps its archive that has it in the run's own folder: beside the folders of the nodes, so that it stays
-/// when these go.
+/// Returns the directory of an archive that is kept inside the run. It is next to the node directories, so it survives
+/// their removal.
 pub fn archive_folder(node: &dyn testbed::Node) -> Option<PathBuf> {
     Some(node.dir().parent()?.join("archive"))
 }
 
 const SHARED: &str = "shared";
 
-/// The folder that all nodes and clients of this machine have in common.
+/// Returns the directory that all nodes and clients on this machine share.
 pub fn shared_folder(node: &dyn testbed::Node) -> PathBuf {
     node.dir().with_file_name(SHARED)
 }
 
-/// A system under test, deployed on the nodes of one environment. What not every system has is asked for by
-/// methods that return nothing unless an adapter says otherwise.
+/// A system under test, deployed on the nodes of one environment. Optional capabilities are exposed by methods that
+/// return nothing by default.
 #[async_trait]
 pub trait System: Send + Sync {
     fn name(&self) -> &'static str;
     fn supports(&self, op: &Op) -> bool;
-    /// Prepares every node: folders, configuration, binaries. Starts nothing.
+    /// Prepares the directories, configuration and binaries of every node, without starting anything.
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()>;
-    /// Waits until the whole cluster serves; an error naming the node after `limit`.
+    /// Waits until the whole cluster is serving. After `limit`, returns an error that names the node that is not ready.
     async fn ready(&self, limit: Duration) -> Result<()>;
-    /// A client that talks to this node's server. Does not connect yet.
+    /// Creates a client for this node's server. The client does not connect yet.
     async fn connect(&self, node: &NodeId) -> Result<Box<dyn Client>>;
 
-    /// Whether every server holds all data, and answers this read from its own copy: see [`Client::read_own`].
+    /// Returns whether every server holds all data and can serve this read from its local replica. See
+    /// [`Client::read_own`].
     fn supports_own(&self, _read: &Op) -> bool {
         false
     }
-    /// What `--set key=value` accepts.
+    /// Returns the settings that `--set key=value` accepts.
     fn settings(&self) -> Vec<SettingDoc> {
         Vec::new()
     }
-    /// What the chosen settings promise, in terms that all systems share.
+    /// Returns what the chosen settings guarantee, in system-independent terms.
     fn guarantees(&self) -> Guarantees {
         Guarantees::default()
     }
-    /// The settings that say how often it checkpoints by itself, the usual one first.
+    /// Returns the settings that control the interval of automatic checkpoints, the most common one first.
     fn intervals(&self) -> Vec<IntervalSetting> {
         Vec::new()
     }
-    /// Other settings that may change how long a recovery takes, each with the values that are worth trying.
+    /// Returns other settings that may affect recovery time, each with the values that are worth trying.
     fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
         Vec::new()
     }
@@ -132,80 +133,80 @@ pub trait System: Send + Sync {
     fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
         Vec::new()
     }
-    /// What operators do regularly to keep it in shape, such as compaction: the name of each task, and the time between two.
+    /// Returns the name and interval of each periodic maintenance task, such as compaction.
     fn upkeep(&self) -> Vec<(&'static str, Duration)> {
         Vec::new()
     }
-    /// The names of those tasks, and of others that are done only when asked for, such as a backup.
+    /// Returns the names of all maintenance tasks, including those that run only on demand, such as a backup.
     fn maintenance(&self) -> Vec<&'static str> {
         Vec::new()
     }
-    /// Performs one of those tasks.
+    /// Performs a maintenance task.
     async fn perform_upkeep(&self, task: &str) -> Result<()> {
         Err(Error::Setting(format!(
-            "{} has no upkeep `{task}`",
+            "{} has no maintenance task `{task}`",
             self.name()
         )))
     }
-    /// The server program, where it is not part of this one and was not named.
+    /// Returns the server program that the adapter located, if it is neither built in nor given by the user.
     fn program(&self) -> Option<&Path> {
         None
     }
-    /// Of the programs that it runs, for the results: name and value.
+    /// Returns the versions of the system's programs as name-value pairs, for the results.
     fn versions(&self) -> Vec<(String, String)> {
         Vec::new()
     }
-    /// What other machines must have to run it.
+    /// Returns what remote machines must provide to run the system.
     fn requirements(&self) -> Result<testbed::remote::requirements::Requirements> {
         Ok(Default::default())
     }
-    /// Whether all servers must know a server by the same address, so that none of them can be reached through a proxy.
+    /// Returns whether all peers must use the same address for a server, which rules out proxies between them.
     fn shares_addresses(&self) -> bool {
         false
     }
-    /// Whether it keeps data in [`shared_folder`].
+    /// Returns whether the system keeps data in [`shared_folder`].
     fn shares_folder(&self) -> bool {
         false
     }
-    /// A slower answer counts as an outage. Limits of requests are multiples of it at least.
+    /// Returns the latency above which a response counts as an outage. Request timeouts are at least a multiple of it.
     fn late_after(&self) -> Duration {
         USUALLY_LATE
     }
-    /// What clients of this run were told and could not understand, in sentences. Where there is anything, its history
-    /// proves nothing.
+    /// Describes the malformed responses that clients received in this run. If there are any, the history proves
+    /// nothing.
     fn misunderstood(&self) -> Vec<String> {
         Vec::new()
     }
-    /// Programs beside its servers that fail whenever they are started, by name, with their last words.
+    /// Returns the helper programs that fail on every start, by name, each with the end of its log.
     fn failed_helpers(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
-    /// What [`System::ready`] found missing when it looked last.
+    /// Returns what [`System::ready`] was still waiting for at its last check.
     fn awaited(&self) -> Option<String> {
         None
     }
-    /// Whether clients are processes of their own, which take their time to start.
+    /// Returns whether clients are separate processes, which are slow to start.
     fn clients_are_programs(&self) -> bool {
         false
     }
-    /// Of clients that stamp their writes.
+    /// Returns the client clocks, if clients timestamp their writes.
     fn client_clocks(&self) -> Option<&client_clocks::ClientClocks> {
         None
     }
-    /// Its servers; where it runs none, there is nothing to start or to break.
+    /// Returns the system's servers. Without servers, there is nothing to start or to inject faults into.
     fn servers(&self) -> Option<&dyn Servers> {
         None
     }
-    /// What its servers say of themselves.
+    /// Returns the interface for polling the status of servers.
     fn monitor(&self) -> Option<&dyn Monitor> {
         None
     }
-    /// An interface that hands leadership over and adds and removes servers while it runs.
+    /// Returns the interface for transferring leadership and changing membership at run time.
     fn admin(&self) -> Option<&dyn Admin> {
         None
     }
-    /// An archive outside of its servers, from which it comes back when it has lost all of them. Where one is kept only if a
-    /// setting says so, that is `archive`.
+    /// Returns the external archive from which the cluster is restored after losing all servers. If archiving is
+    /// optional, the setting that enables it is called `archive`.
     fn archive(&self) -> Option<&dyn Archive> {
         None
     }
@@ -219,24 +220,25 @@ pub trait System: Send + Sync {
     }
 }
 
-/// From a server's start to its first answer, loading its checkpoint included.
+/// Default limit on the time from a server's start to its first response, including loading its checkpoint.
 pub const USUALLY_ANSWERS: Duration = Duration::from_secs(15);
 
-/// See [`System::late_after`].
+/// The default of [`System::late_after`].
 pub const USUALLY_LATE: Duration = Duration::from_millis(250);
 
 /// Systems that run a server process on each node.
 #[async_trait]
 pub trait Servers: Send + Sync {
-    /// Those that run, by node.
+    /// Returns the running server processes.
     fn processes(&self) -> &Processes;
     /// Starts the server of a node and returns when its process runs (not when it is ready).
     async fn start(&self, node: &NodeId) -> Result<Process>;
-    /// From a start to the first answer, at the most.
+    /// Returns the maximum time from a server's start to its first response.
     fn answers_within(&self) -> Duration {
         USUALLY_ANSWERS
     }
-    /// Kills or stops one program beside a server until it is told to continue. Returns its process id when that was seen.
+    /// Kills or pauses a helper program until it is sent `Continue`. Returns its process id once the effect is
+    /// confirmed.
     async fn signal_helper(
         &self,
         node: &NodeId,
@@ -247,14 +249,14 @@ pub trait Servers: Send + Sync {
             "{node}: there is no helper `{name}`"
         )))
     }
-    /// Removes the data of a stopped server, and nothing else of its node. Its next start waits to be
-    /// given the state by others.
+    /// Removes the data of a stopped server, and nothing else on its node. On its next start, the server waits to
+    /// receive the state from its peers.
     async fn wipe(&self, node: &NodeId) -> Result<()>;
-    /// Returns whether a server that has lost its data returns by a restart, without a change of membership.
+    /// Returns whether a server that has lost its data rejoins by simply restarting, without a membership change.
     fn rejoins_empty(&self) -> bool {
         false
     }
-    /// Readies a node without data for the start of a server that joins the running cluster.
+    /// Prepares a node without data for the start of a server that joins the running cluster.
     async fn prepare_empty(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
         Ok(())
     }
@@ -266,47 +268,48 @@ pub trait Servers: Send + Sync {
     fn can_join_late(&self) -> bool {
         false
     }
-    /// Makes the cluster form without this node, until [`Self::prepare_empty`]. To be called before any server starts.
+    /// Makes the cluster form without this node, until [`Self::prepare_empty`]. Must be called before any server
+    /// starts.
     fn leave_out(&self, node: &NodeId) -> Result<()> {
         Err(Error::Failed(format!(
             "the cluster cannot form without {node}"
         )))
     }
-    /// Where a server can be started from another release of its program.
+    /// Returns the release selector, if servers can be started from another release of their program.
     fn releases(&self) -> Option<&Releases> {
         None
     }
-    /// Whether servers that have data already can be started again with another value of this setting.
+    /// Returns whether servers with existing data can be restarted with a different value of this setting.
     fn can_set(&self, _setting: &str) -> bool {
         false
     }
-    /// Servers that are started from now on have these settings; others stay as they are.
+    /// Changes the settings of servers that are started from now on. Running servers are unaffected.
     fn set(&self, settings: &BTreeMap<String, String>) -> Result<()> {
         match settings.keys().next() {
             None => Ok(()),
             Some(setting) => Err(Error::Setting(format!(
-                "{setting} can't be changed once servers have run"
+                "{setting} cannot be changed after the servers have started"
             ))),
         }
     }
 }
 
-/// Systems whose servers say how they are.
+/// Systems whose servers report their status.
 #[async_trait]
 pub trait Monitor: Send + Sync {
-    /// The status of one server over the client network; an error when it does not answer within `limit`.
+    /// Queries the status of one server over the client network. Fails if it does not respond within `limit`.
     async fn status(&self, node: &NodeId, limit: Duration) -> Result<ServerStatus>;
     /// Returns an error that says why one server is not ready to serve. By default a server is ready when it reports its
     /// status.
     async fn check_ready(&self, node: &NodeId, limit: Duration) -> Result<()> {
         self.status(node, limit).await.map(drop)
     }
-    /// The last entry that a server has applied, for each of its logs; none if it does not say.
+    /// Returns the last applied index of each of the server's logs. Empty if the server does not report it.
     async fn applied(&self, node: &NodeId, limit: Duration) -> Result<Vec<u64>> {
         Ok(Vec::from_iter(self.status(node, limit).await?.applied))
     }
-    /// Whether servers discard their log and say from where on they keep it, so that a follower can be left behind
-    /// on purpose.
+    /// Returns whether servers compact their log and report its first index, so that a follower can deliberately be
+    /// left behind.
     fn tells_log_start(&self) -> bool {
         false
     }
@@ -314,29 +317,30 @@ pub trait Monitor: Send + Sync {
     fn missing_log_fields(&self) -> Vec<&'static str> {
         Vec::new()
     }
-    /// How many log entries servers keep at least, where that is known beforehand.
+    /// Returns the minimum number of log entries that servers retain, if it is known in advance.
     fn entries_kept(&self) -> Option<u64> {
         None
     }
 }
 
-/// Systems that can be told to change their leader and their members.
+/// Systems that support leadership transfers and membership changes.
 #[async_trait]
 pub trait Admin: Send + Sync {
-    /// Asks the leader to hand over to the server of this node, or to any. Returns when the leader has agreed;
-    /// who leads then is to be looked at.
+    /// Asks the leader to transfer leadership to the given node, or to any node. Returns once the leader has accepted
+    /// the request. The caller must check which server leads afterward.
     async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()>;
 
-    /// The same; gives the refusal of a leader that has done nothing, and may agree later.
+    /// Like [`Self::transfer_leadership`], but returns `Some(reason)` if the leader refused without any effect, so that
+    /// the request can be retried.
     async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
         self.transfer_leadership(to, limit).await.map(|()| None)
     }
 
-    /// Takes the server of a node out of the cluster. Returns when that is committed; the server may go on.
+    /// Removes a node's server from the cluster, and returns once the change is committed. The server may keep running.
     async fn remove_member(&self, node: &NodeId, limit: Duration) -> Result<()>;
-    /// Takes the server of a node into the cluster. Returns when that is committed.
+    /// Adds a node's server to the cluster, and returns once the change is committed.
     async fn add_member(&self, node: &NodeId, limit: Duration) -> Result<()>;
-    /// Whether it can do the last two.
+    /// Returns whether [`Self::remove_member`] and [`Self::add_member`] are supported.
     fn changes_members(&self) -> bool {
         true
     }
@@ -348,7 +352,8 @@ pub trait Admin: Send + Sync {
     async fn register_member(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
         Ok(())
     }
-    /// Returns the members as a server other than `except` lists them, or `None` if the leader's status has its voters.
+    /// Returns the members as listed by a server other than `except`, or `None` if the leader's status already lists
+    /// the voters.
     async fn members(&self, _except: &NodeId) -> Result<Option<Vec<NodeId>>> {
         Ok(None)
     }
@@ -373,27 +378,27 @@ pub enum RemovedMember {
 /// Systems that keep an archive.
 #[async_trait]
 pub trait Archive: Send + Sync {
-    /// Gives the data folder of a stopped server the newest state of the archive, in place of whatever it holds. Says what it
-    /// got.
+    /// Replaces the data directory of a stopped server with the newest state in the archive. Returns a summary of what
+    /// was restored.
     async fn restore(&self, node: &NodeId, limit: Duration) -> Result<String>;
-    /// Whether it is in [`archive_folder`], where things can go wrong with it on purpose.
+    /// Returns whether the archive is in [`archive_folder`], where faults can be injected into it.
     fn is_in_run(&self) -> bool;
 }
 
 /// One logical client's connection to one server.
 #[async_trait]
 pub trait Client: Send {
-    /// Performs the operation. Returns by `deadline` at the latest (a timeout is an `Info`, or a `Fail`
-    /// when the operation can't have reached the server).
+    /// Performs the operation, and returns by `deadline` at the latest. A timeout is an `Info`, or a `Fail` if the
+    /// operation cannot have reached the server.
     async fn invoke(&mut self, op: &Op, deadline: Duration) -> Outcome;
-    /// Performs the operation, and tells people what went over the network: a line for each request and answer.
+    /// Performs the operation, and also returns a human-readable line for each request and response.
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         (self.invoke(op, deadline).await, Vec::new())
     }
-    /// Reads from the server's own copy of the data, however old that is.
+    /// Reads from the server's local replica, however stale it is.
     async fn read_own(&mut self, _read: &Op, _deadline: Duration) -> Outcome {
         Outcome::Fail(checker::Reason::new(
-            "unsupported: no reads of a server's own copy",
+            "unsupported: reads from a server's local replica",
         ))
     }
     /// Drops the connection, so that the next operation opens a new one.

@@ -1,7 +1,7 @@
-//! A system that answers at once from the harness's own memory.
+//! A system that responds immediately from the harness's own memory.
 //!
-//! The reference store ([`checker::store`]) behind one lock, so it knows every operation and every history it gives is
-//! right. It runs no process and needs no environment: what remains of a run is the harness's own cost.
+//! It is the reference store ([`checker::store`]) behind one lock, so it supports every operation and all its histories
+//! are valid. It runs no process and needs no environment, so a run measures only the harness's own overhead.
 
 use crate::{Client, Result, System};
 use async_trait::async_trait;
@@ -14,7 +14,7 @@ use testbed::{Environment, NodeId};
 
 pub const NAME: &str = "null";
 
-/// See the module.
+/// The in-memory system, whose clients all share one reference store.
 #[derive(Default)]
 pub struct Null {
     store: Arc<Mutex<Store>>,

@@ -1,5 +1,4 @@
-//! The server processes of a system, one on each node at the most: started, ended and asked why they did, alike for
-//! every system that runs servers.
+//! Tracks the server processes of a system, at most one per node: starts them, stops them, and reports why they exited.
 
 use crate::{Error, Result, last_words};
 use parking_lot::Mutex;
@@ -10,15 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Node, NodeId, Process, ProcessState, Program, Signal};
 
-/// For a server to end in an orderly way.
+/// Timeout for a graceful shutdown.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// The server processes of one system and their log files, by node.
 pub struct Processes {
-    /// For messages.
+    /// The system's name, for error messages.
     system: &'static str,
     servers: Mutex<BTreeMap<NodeId, Server>>,
-    /// Also of servers that have ended.
+    /// All log files, including those of servers that have exited.
     logs: Mutex<BTreeMap<NodeId, BTreeSet<PathBuf>>>,
 }
 
@@ -27,7 +26,7 @@ struct Server {
     node: Arc<dyn Node>,
     process: Process,
     log: PathBuf,
-    /// Bytes that earlier servers had written to it, where it is on this machine.
+    /// Length of the log before this server started, if the log is on this machine.
     earlier: u64,
 }
 
@@ -44,12 +43,12 @@ impl Processes {
         self.servers.lock().get(node).cloned()
     }
 
-    /// The server of a node, if it was started and not forgotten.
+    /// Returns the server process of a node, if it has been started and not forgotten.
     pub fn get(&self, node: &NodeId) -> Option<Process> {
         self.server(node).map(|server| server.process)
     }
 
-    /// To be told when a server was ended from outside.
+    /// Forgets a node's server. Call this after killing it by other means.
     pub fn forget(&self, node: &NodeId) {
         self.servers.lock().remove(node);
     }
@@ -59,30 +58,30 @@ impl Processes {
         self.logs.lock().clear();
     }
 
-    /// What the servers of a node have logged to.
+    /// Returns all files that the servers of a node have logged to.
     pub fn logs(&self, node: &NodeId) -> Vec<PathBuf> {
         Vec::from_iter(self.logs.lock().get(node).into_iter().flatten().cloned())
     }
 
-    /// Returns the log of the node's present server.
+    /// Returns the log of the node's current server.
     pub fn log(&self, node: &NodeId) -> Option<PathBuf> {
         self.server(node).map(|server| server.log)
     }
 
-    /// One more log of a node, such as a helper's.
+    /// Registers another log of a node, such as a helper's.
     pub(crate) fn add_log(&self, node: &NodeId, log: PathBuf) {
         let mut logs = self.logs.lock();
         logs.entry(node.clone()).or_default().insert(log);
     }
 
-    /// Starts the server of a node; an error if one runs there, or if it ends at once.
+    /// Starts the server of a node. Fails if one is already running there, or if it exits immediately.
     pub async fn start(&self, node: &Arc<dyn Node>, program: &Program) -> Result<Process> {
         let id = node.id();
         if let Some(process) = self.get(id)
             && node.state(&process).await? != ProcessState::Gone
         {
             return Err(Error::Failed(format!(
-                "{id}: the {} server already runs as process {}",
+                "{id}: the {} server is already running as process {}",
                 self.system, process.pid
             )));
         }
@@ -98,7 +97,7 @@ impl Processes {
         }
     }
 
-    /// Takes in a server that runs already.
+    /// Registers a server that is already running.
     pub fn adopt(&self, node: &Arc<dyn Node>, process: Process, log: PathBuf) {
         self.add_log(node.id(), log.clone());
         let server = Server {
@@ -110,7 +109,7 @@ impl Processes {
         self.servers.lock().insert(node.id().clone(), server);
     }
 
-    /// Ends the server of a node in an orderly way, if one runs; an error after a bound.
+    /// Gracefully stops the node's server, if it is running. Fails if it does not exit in time.
     pub async fn stop(&self, id: &NodeId) -> Result<()> {
         let Some(Server { node, process, .. }) = self.server(id) else {
             return Ok(());
@@ -124,7 +123,7 @@ impl Processes {
         Ok(())
     }
 
-    /// An error if the server of any of these nodes has ended.
+    /// Fails if the server of any of these nodes has exited.
     pub(crate) async fn check_all(&self, nodes: &[Arc<dyn Node>]) -> Result<()> {
         for node in nodes {
             if let Some(error) = self.exit_report(node.id()).await {
@@ -134,24 +133,24 @@ impl Processes {
         Ok(())
     }
 
-    /// An error while a node has a server, under which its data can't be removed or replaced.
+    /// Fails if the node has a server, because its data cannot be removed or replaced while it runs.
     pub(crate) fn check_none(&self, id: &NodeId, what: &str) -> Result<()> {
         match self.get(id) {
             None => Ok(()),
             Some(_) => Err(Error::Failed(format!(
-                "{id}: the data of a running {} server can't be {what}",
+                "{id}: the data of a running {} server cannot be {what}",
                 self.system
             ))),
         }
     }
 
-    /// Why a server did not say how it is: it has ended, or what was found.
+    /// Explains a failed status request: reports the server's exit if it has exited, and otherwise `error`.
     pub(crate) async fn no_status(&self, id: &NodeId, error: impl Display) -> Error {
         let report = self.exit_report(id).await;
         report.unwrap_or_else(|| Error::Failed(format!("{id}: no status: {error}")))
     }
 
-    /// The error for a server that has ended, with what it said last; nothing while it lives.
+    /// Returns an error that quotes the end of the server's log if it has exited, or `None` while it is alive.
     pub async fn exit_report(&self, id: &NodeId) -> Option<Error> {
         let server = self.server(id)?;
         let Server { node, process, .. } = &server;
@@ -159,7 +158,7 @@ impl Processes {
             return None;
         }
         Some(Error::Failed(format!(
-            "{id}: the {} server (process {}) has ended; {}",
+            "{id}: the {} server (process {}) has exited; {}",
             self.system,
             process.pid,
             server.last_lines().await
@@ -172,7 +171,7 @@ impl Server {
         let log = self.log.display();
         let tail = match self.node.read(&self.log, None, last_words::BYTES).await {
             Ok(tail) => tail,
-            Err(error) => return format!("its log can't be read: {error}"),
+            Err(error) => return format!("its log cannot be read: {error}"),
         };
         let before_tail = length(&self.log).saturating_sub(tail.len() as u64);
         let own = tail.get(self.earlier.saturating_sub(before_tail) as usize..);

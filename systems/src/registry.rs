@@ -8,24 +8,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use text::similar;
 
-/// What `shakedown list` says of a system.
+/// A system's entry in `shakedown list`.
 #[derive(Clone, Debug, Serialize)]
 pub struct SystemDoc {
     pub name: &'static str,
     pub description: &'static str,
-    /// What `--set key=value` accepts.
+    /// The settings that `--set key=value` accepts.
     pub settings: Vec<SettingDoc>,
 }
 
 /// How to build a system.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// The server program, for systems that run one; none: the running program carries it, as `shakedown` does strata.
+    /// The server program, for systems that run one. `None` selects the default, such as the strata built into
+    /// `shakedown`.
     pub binary: Option<PathBuf>,
     pub settings: BTreeMap<String, String>,
 }
 
-/// A system with an adapter of its own: one row here. Others are described by files: see [`shipped`].
+/// A system with an adapter written in Rust. The others are defined by description files: see [`shipped`].
 struct Entry {
     name: &'static str,
     description: &'static str,
@@ -33,11 +34,11 @@ struct Entry {
     build: fn(Options) -> Result<Arc<dyn System>>,
 }
 
-/// In the order in which they are shown.
+/// The Rust adapters, in display order.
 const SYSTEMS: [Entry; 2] = [
     Entry {
         name: strata::NAME,
-        description: "the reference system: a replicated key-value store of checkpoint, delta log and Raft",
+        description: "the reference system: a replicated key-value store built on checkpoints, a delta log and Raft",
         settings: strata::settings::docs,
         build: |options| {
             Ok(Arc::new(match options.binary {
@@ -48,7 +49,7 @@ const SYSTEMS: [Entry; 2] = [
     },
     Entry {
         name: null::NAME,
-        description: "answers at once from the harness's own memory: what the harness itself costs",
+        description: "responds immediately from memory, to measure the harness's own overhead",
         settings: Vec::new,
         build: |options| match options.settings.keys().next() {
             None => Ok(Arc::new(Null::new())),
@@ -73,13 +74,13 @@ pub fn list() -> Vec<SystemDoc> {
     adapters.chain(described).collect()
 }
 
-/// The file that a system's name stands for, if it is one: `./mystore.yaml`.
+/// Returns the name as a path if it refers to a description file, such as `./mystore.yaml`.
 pub fn file(name: &str) -> Option<&Path> {
     let is_file = name.contains('/') || name.ends_with(".yaml") || name.ends_with(".yml");
     is_file.then(|| Path::new(name))
 }
 
-/// The description that a name or a file stands for; nothing for systems with an adapter of their own.
+/// Returns the description for a name or a path, or `None` for systems with an adapter written in Rust.
 pub fn described(name: &str) -> Result<Option<&'static Description>> {
     match file(name) {
         Some(path) => Description::open(path).map(Some),

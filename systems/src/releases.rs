@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use testbed::{Node, NodeId};
 
 pub struct Releases {
-    /// Of the server program's file.
+    /// The file name of the server program.
     name: String,
     new: Mutex<Option<PathBuf>>,
     upgraded: Mutex<BTreeSet<NodeId>>,
@@ -24,7 +24,7 @@ impl Releases {
         }
     }
 
-    /// Names the new release: its server program, or a folder that has it, perhaps in `bin`.
+    /// Sets the new release. The path is its server program, or a directory that contains it, directly or in `bin`.
     pub fn offer(&self, place: &Path) -> Result<()> {
         let runs = |path: &PathBuf| {
             path.metadata()
@@ -50,12 +50,12 @@ impl Releases {
         Ok(())
     }
 
-    /// The server program of the new release, on this machine.
+    /// Returns the local path of the new release's server program.
     pub fn new_program(&self) -> Option<PathBuf> {
         self.new.lock().clone()
     }
 
-    /// Says which release a node's server is from its next start on.
+    /// Selects the release that a node's server runs from its next start on.
     pub fn choose(&self, node: &NodeId, new: bool) {
         match new {
             true => self.upgraded.lock().insert(node.clone()),
@@ -63,7 +63,7 @@ impl Releases {
         };
     }
 
-    /// The new program on a node that is to run it.
+    /// If the node is to run the new release, installs the program there and returns its path.
     pub(crate) async fn on(&self, node: &dyn Node) -> Result<Option<PathBuf>> {
         match self
             .new_program()

@@ -1,15 +1,15 @@
-//! What becomes of a request, alike for every client in this crate.
+//! Classifies the outcome of a request, in the same way for every client in this crate.
 //!
 //! | what happened | write | read |
 //! |---|---|---|
-//! | the connection was not made | fail | fail |
-//! | an error that certainly means that nothing was done | fail | fail |
-//! | any other error, a timeout, a broken connection, an answer that can't be read | info | fail |
+//! | the connection was not established | fail | fail |
+//! | an error that guarantees that the request had no effect | fail | fail |
+//! | any other error, a timeout, a broken connection, or a malformed response | info | fail |
 //!
-//! A read that failed changed nothing, so nothing about it is unknown. No request of unknown fate is ever repeated. The
-//! HTTP library is told to repeat nothing, to follow no redirect and to use no proxy. One thing it does by itself: when it
-//! finds the kept connection closed *before the first byte of a request was written*, it opens another; the server never
-//! sees such a request twice.
+//! A failed read has no effect, so its outcome is never indefinite. A request with an unknown outcome is never retried.
+//! The HTTP library is configured not to retry, follow redirects or use a proxy. It does reconnect by itself if it
+//! finds a pooled connection closed *before the first byte of a request was written*, but the server never sees such a
+//! request twice.
 
 use crate::Error;
 use checker::{Op, Outcome, Reason, Ret};
@@ -18,17 +18,17 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// A server that runs accepts at once; one that does not within this time will not.
+/// Connect timeout. A running server accepts immediately, so waiting longer does not help.
 pub(crate) const CONNECT_LIMIT: Duration = Duration::from_millis(500);
-/// Of a request without a deadline of its own; every request here has one.
+/// Fallback timeout for a request without its own deadline. Every request in this crate has one.
 const TOTAL_LIMIT: Duration = Duration::from_secs(30);
 
-/// Why a request was not answered.
+/// Why a request did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The request did not take effect and never will.
     Definite(Reason),
-    /// It may have, or may yet.
+    /// The request may have taken effect, or may still do so.
     Indefinite(Reason),
 }
 
@@ -41,7 +41,7 @@ impl Failure {
         Self::Indefinite(Reason::new(why.to_string()))
     }
 
-    /// An answer that can't be read tells nothing of what was done.
+    /// A malformed response, which leaves the outcome indefinite.
     pub(crate) fn bad_answer(why: impl Display) -> Self {
         Self::indefinite(format!("bad-answer: {why}"))
     }
@@ -51,7 +51,7 @@ impl Failure {
         reason
     }
 
-    /// What that makes of an operation whose last request it was.
+    /// Returns the outcome of an operation whose last request failed in this way.
     pub(crate) fn outcome(self, op: &Op) -> Outcome {
         match self {
             Failure::Indefinite(reason) if !op.is_read_only() => Outcome::Info(reason),
@@ -60,20 +60,20 @@ impl Failure {
     }
 }
 
-/// What became of an operation, by its last request.
+/// Returns the outcome of an operation, given the result of its last request.
 pub(crate) fn outcome(op: &Op, given: Result<Ret, Failure>) -> Outcome {
     given.map_or_else(|failure| failure.outcome(op), Outcome::Ok)
 }
 
-/// Only a connection that was not made proves that nothing was sent.
+/// Opens a TCP connection. Failures are definite, because nothing has been sent yet.
 pub(crate) async fn connect(server: SocketAddr, limit: Duration) -> Result<TcpStream, Failure> {
     let made = tokio::time::timeout(limit.min(CONNECT_LIMIT), TcpStream::connect(server)).await;
-    made.map_err(|_| Failure::definite("connect: no answer in time"))?
+    made.map_err(|_| Failure::definite("connect: timed out"))?
         .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
         .map_err(|error| Failure::definite(format!("connect: {error}")))
 }
 
-/// A request and its answer, on a connection that was made.
+/// Runs a request on an established connection with a timeout. Failures are indefinite.
 pub(crate) async fn within<T>(
     limit: Duration,
     talk: impl Future<Output = std::io::Result<T>>,
@@ -84,7 +84,7 @@ pub(crate) async fn within<T>(
     }
 }
 
-/// An HTTP client that keeps at most so many idle connections, and hides nothing.
+/// Creates an HTTP client that keeps at most this many idle connections, and never retries or follows redirects.
 pub(crate) fn http(kept: usize) -> crate::Result<reqwest::Client> {
     reqwest::Client::builder()
         .retry(reqwest::retry::never())
@@ -96,16 +96,16 @@ pub(crate) fn http(kept: usize) -> crate::Result<reqwest::Client> {
         .tcp_nodelay(true)
         .connect_timeout(CONNECT_LIMIT)
         .timeout(TOTAL_LIMIT)
-        // Stores are asked without TLS. Else each client would read all certificates of this machine.
+        // Stores are reached without TLS. Otherwise each client would load all of this machine's certificates.
         .tls_certs_only([])
         .build()
         .map_err(|error| Error::Failed(format!("HTTP client: {}", root(&error))))
 }
 
-/// The same as [`connect`] and [`within`] say, of a request over HTTP.
+/// Classifies an HTTP error by the same rules as [`connect`] and [`within`].
 pub(crate) fn classify(error: reqwest::Error) -> Failure {
     match (error.is_connect(), error.is_timeout()) {
-        (true, true) => Failure::definite("connect: no answer in time"),
+        (true, true) => Failure::definite("connect: timed out"),
         (true, false) => Failure::definite(format!("connect: {}", root(&error))),
         _ if error.is_builder() => Failure::definite(format!("no request: {}", root(&error))),
         (false, true) => Failure::indefinite("timeout"),
@@ -113,7 +113,7 @@ pub(crate) fn classify(error: reqwest::Error) -> Failure {
     }
 }
 
-/// The innermost cause, which is the one that says something.
+/// Returns the innermost cause, which is the informative one.
 pub(crate) fn root(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(inner) = cause.source() {

@@ -1,4 +1,4 @@
-//! What the fault `lag` can know and do about a system's snapshots, besides reading its status.
+//! The interface through which the fault `lag` triggers and recognizes snapshots, beyond what the status reports.
 
 use crate::Result;
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ pub struct SnapshotRules {
     pub installed: Vec<String>,
     /// A follower that logs a line with one of these needs [`Snapshots::repair`].
     pub stranded: Vec<String>,
-    /// A further log with such lines, relative to the node's directory.
+    /// An additional log to search for such lines, relative to the node's directory.
     pub log_file: Option<String>,
     /// Whether the follower is killed instead of partitioned, for stores that fetch a snapshot only when they start.
     pub kills: bool,
@@ -24,7 +24,7 @@ pub struct SnapshotRules {
 #[async_trait]
 pub trait Snapshots: Send + Sync {
     fn rules(&self) -> SnapshotRules;
-    /// Makes a server write a snapshot and compact its log, if it can be told to.
+    /// Makes a server write a snapshot and compact its log, if it supports that.
     async fn take(&self, node: &NodeId) -> Result<()>;
     /// Does what an operator does for a follower that cannot catch up by itself.
     async fn repair(&self, node: &NodeId) -> Result<()>;

@@ -1,7 +1,7 @@
-//! The `bank` workload: transfers between accounts, and reads of all of them, which must show one total.
+//! The `bank` workload: transfers between accounts, and reads of all accounts, which must always show the same total.
 //!
-//! The bank opens before anything else: each account gets its balance by a cas from nil, which can be repeated
-//! without harm when its outcome is unknown. Only when all have it do transfers begin.
+//! The accounts are opened first. Each gets its initial balance by a cas from nil, which is safe to retry after an
+//! indefinite outcome. Transfers begin only when all accounts are open.
 
 use crate::finale::until_ok;
 use crate::generator::{Boxed, Endless, Phases, Retries};
@@ -15,9 +15,9 @@ use std::time::Duration;
 
 pub const FIRST_KEY: i64 = keys::BANK;
 
-/// The most that one transfer moves.
+/// Maximum amount of one transfer.
 const LARGEST: i64 = 5;
-/// Between two tries to open an account.
+/// Pause between attempts to open an account.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub struct Bank(Accounts);
@@ -25,20 +25,20 @@ pub struct Bank(Accounts);
 /// Accounts between which money is moved.
 pub(crate) struct Accounts {
     pub keys: Arc<[Key]>,
-    /// What each holds at first.
+    /// The initial balance of each account.
     balance: i64,
-    /// By which a history of them is judged: its argument is the total.
+    /// The model that checks the history, with the total as its argument.
     pub model: String,
 }
 
-/// Gives every account its balance, once.
+/// Gives every account its initial balance exactly once.
 struct Opening {
     balance: i64,
     accounts: Retries<Key>,
 }
 
 impl Bank {
-    /// At least two accounts, each with this balance at first.
+    /// Creates a bank with at least two accounts, each with this initial balance.
     pub fn new(accounts: u64, balance: u64) -> Self {
         Self(Accounts::new("bank", FIRST_KEY, accounts, balance))
     }
@@ -59,7 +59,7 @@ impl Accounts {
         self.balance * self.keys.len() as i64
     }
 
-    /// What is done with them once all are open.
+    /// Returns a generator that opens the accounts and then produces operations with `make`.
     pub fn business(&self, make: impl FnMut(u64, ProcessId) -> Op + Send + 'static) -> Boxed {
         let opening = Opening {
             balance: self.balance,
@@ -72,7 +72,7 @@ impl Accounts {
     }
 }
 
-/// A transfer from this account to any other.
+/// Returns a transfer from this account to a random other one.
 pub(crate) fn transfer(accounts: &[Key], from: usize, rng: &mut Pcg64) -> Op {
     let distance = rng.random_range(1..accounts.len());
     Op::Transfer {
@@ -139,7 +139,7 @@ impl Generator for Opening {
         };
         let has_it = match &event.phase {
             Phase::Ok(_) => true,
-            // An earlier try got through.
+            // An earlier attempt succeeded.
             Phase::Fail(reason) => reason.code() == "cas-mismatch",
             _ => false,
         };

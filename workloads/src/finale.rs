@@ -1,24 +1,26 @@
-//! What is done after all faults are healed: reads that are tried until they have an answer, and queues that are
-//! emptied.
+//! The final reads, which run after all faults are healed: reads that are retried until they succeed, and queues that
+//! are drained.
 
 use crate::generator::{Boxed, Retries, TimeLimit, UntilOk};
 use crate::{Context, Generator, Next};
 use checker::{Event, Op, Phase, Ret, Value};
 use std::time::Duration;
 
-/// Tries of each final read, the pause between two, and the time for all.
+/// Maximum number of attempts for each final read.
 pub(crate) const TRIES: u32 = 40;
+/// Pause between two attempts.
 pub(crate) const PAUSE: Duration = Duration::from_millis(250);
+/// Time limit for all final reads together.
 pub(crate) const TIME: Duration = Duration::from_secs(60);
 
-/// Each operation until it has succeeded once.
+/// Returns a generator that retries each operation until it has succeeded once.
 pub(crate) fn until_ok(ops: impl IntoIterator<Item = Op>) -> Boxed {
     let reads = UntilOk::new(ops, TRIES, PAUSE);
     Box::new(TimeLimit::new(TIME, Box::new(reads)))
 }
 
-/// Repeats each operation, one at a time, until it gives nil twice in a row: then nothing is left. Two, because what
-/// crashed before may still come to be. A failed one is tried again after a pause, as often as a final read.
+/// Repeats each operation, one at a time, until it returns nil twice in a row. Once is not enough, because an earlier
+/// indefinite operation may still take effect. A failed operation is retried after a pause, as often as a final read.
 pub(crate) struct Drain(Retries<Source>);
 
 struct Source {

@@ -1,4 +1,4 @@
-//! What judges a workload's histories: the checkers of its model, and only its own operations.
+//! Selects the checkers for a workload's model, and restricts them to the workload's own operations.
 
 use crate::objects::ObjectKind;
 use checker::explain::frontier::Frontier;
@@ -9,10 +9,10 @@ use checker::store::BLOCK;
 use checker::{Budget, Checker, Event, History, Key, Mop, Op, Verdict, Watch};
 use std::collections::BTreeMap;
 
-/// The checkers of a model, as [`checker::checkers_for`] knows them.
+/// Returns the checkers of a model from [`checker::checkers_for`].
 pub(crate) fn of(model: &str) -> Vec<Box<dyn Checker>> {
     match checker::checkers_for(model) {
-        // How operations ended is judged for the whole run, once.
+        // The `stats` check runs once for the whole run.
         Ok(checkers) => checkers
             .into_iter()
             .filter(|checker| checker.name() != "stats")
@@ -23,7 +23,7 @@ pub(crate) fn of(model: &str) -> Vec<Box<dyn Checker>> {
     }
 }
 
-/// Stands where no checker knows the model: a history that nobody judged is not valid.
+/// Stands in for the checker of an unknown model, so that an unchecked history is never reported as valid.
 struct Nobody {
     model: String,
 }
@@ -38,7 +38,7 @@ impl Checker for Nobody {
     }
 }
 
-/// Shows a checker only the operations on keys of some blocks, in a history of several workloads.
+/// Passes a checker only the operations on keys in the given blocks, for histories of several workloads.
 pub(crate) struct Scoped {
     pub blocks: Vec<i64>,
     pub checker: Box<dyn Checker>,
@@ -78,11 +78,11 @@ impl Scoped {
         part(history, own.cloned().collect())
     }
 
-    /// What the checker holds histories against. Only asked for by who knows that there is one.
+    /// Returns the checker's sequential model. Panics if it has none.
     fn whole(&self) -> &dyn Sequential {
         self.checker
             .object()
-            .expect("this is an object only if the checker has one")
+            .expect("only used as a model if the checker has one")
     }
 }
 
@@ -104,7 +104,7 @@ impl Sequential for Scoped {
     }
 }
 
-/// The same while the history is recorded.
+/// The online counterpart of [`Scoped`], which runs while the history is recorded.
 struct ScopedWatch {
     blocks: Vec<i64>,
     watch: Box<dyn Watch>,
@@ -126,8 +126,8 @@ impl Watch for ScopedWatch {
     }
 }
 
-/// Shows a checker the objects of this kind one by one. That is exact, as no operation is on two of them
-/// (linearizability is local: Herlihy and Wing 1990, theorem 1), and much cheaper.
+/// Checks each object of this kind separately. This is much cheaper, and it is exact because no operation spans two
+/// objects (linearizability is local: Herlihy and Wing 1990, theorem 1).
 pub(crate) struct OneByOne {
     pub kind: ObjectKind,
     pub checker: Box<dyn Checker>,
@@ -138,7 +138,7 @@ impl Checker for OneByOne {
         self.checker.name()
     }
 
-    /// The worst verdict of all objects. Each has an equal share of the time.
+    /// Returns the worst verdict of all objects. Each gets an equal share of the time budget.
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         let mut objects: BTreeMap<Option<i64>, Vec<Event>> = BTreeMap::new();
         for event in &history.events {
@@ -162,7 +162,7 @@ impl Checker for OneByOne {
     }
 }
 
-/// A history with only these events.
+/// Returns a copy of the history with only these events.
 fn part(history: &History, events: Vec<Event>) -> History {
     History {
         header: history.header.clone(),
@@ -173,7 +173,7 @@ fn part(history: &History, events: Vec<Event>) -> History {
     }
 }
 
-/// Whether an operation is on a key of the blocks that begin here.
+/// Returns whether an operation is on a key in one of the blocks, which are given by their first keys.
 pub(crate) fn concerns(op: &Op, blocks: &[i64]) -> bool {
     match first_key(op) {
         Some(Key::Int(number)) => {
@@ -184,7 +184,8 @@ pub(crate) fn concerns(op: &Op, blocks: &[i64]) -> bool {
     }
 }
 
-/// The key of an operation, or the first of several: all are of one workload, and mostly of one object.
+/// Returns the key of an operation, or the first of several. All of them belong to one workload, and usually to one
+/// object.
 fn first_key(op: &Op) -> Option<&Key> {
     match op {
         Op::Transfer { from, .. } => Some(from),
@@ -200,7 +201,7 @@ mod tests {
     use crate::registers::MULTI_REGISTER;
     use checker::{Phase, ProcessId, Validity};
 
-    /// Wants to see one object only, and no more than two events of it.
+    /// Accepts only a history of a single object with at most two events.
     struct Narrow;
 
     impl Checker for Narrow {
@@ -245,7 +246,7 @@ mod tests {
             checker: Box::new(Narrow),
         };
         let judge = |keys: &[i64]| checker.check(&history(keys), Budget::default());
-        // Three keys are one object.
+        // Each object has three keys.
         let verdict = judge(&[0, 3, 2, 7, 5]);
         assert_eq!(verdict.valid, Validity::Valid);
         assert_eq!(verdict.details["objects"], 3);

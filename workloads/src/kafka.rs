@@ -1,4 +1,5 @@
-//! Logs with offsets: each thread sends, and polls on from where it stopped. The finale polls all from the beginning.
+//! Logs with offsets. Each thread sends records and polls from where it stopped. The final reads poll everything from
+//! the beginning.
 
 use crate::keys;
 use crate::objects::{Finale, Object, ObjectKind, Supply};
@@ -28,7 +29,7 @@ struct Partition {
     next: BTreeMap<u64, Op>,
 }
 
-/// The poll that follows one which gave records.
+/// Returns the poll that continues after one that returned records.
 pub(crate) fn next_poll(event: &Event) -> Option<Op> {
     let (Op::Poll { key, from }, Phase::Ok(Ret::Map(records))) = (&event.op, &event.phase) else {
         return None;

@@ -1,8 +1,9 @@
-//! Which keys are whose. A store may have one space of keys for everything, so nobody's may overlap.
+//! The key ranges of all workloads. A store may have a single keyspace, so the ranges must not overlap.
 //!
-//! Keys are numbered in blocks ([`BLOCK`]), and a workload has one or more for itself. Histories that were stored are
-//! told apart by these numbers: what a workload has it keeps, and a new one takes the next free block of its kind of
-//! object ([`checker::store`] says which blocks hold lists, sets, semaphores and counters; all others hold registers).
+//! Keys are numbered in blocks ([`BLOCK`]), and each workload owns one or more. Stored histories are interpreted by
+//! these numbers, so existing assignments must never change. A new workload takes the next free block for its type of
+//! object: [`checker::store`] defines which blocks hold lists, sets, semaphores and counters, and all others hold
+//! registers.
 
 use checker::store::{BLOCK, COUNTERS, LISTS, SEMAPHORES, SETS};
 
@@ -16,7 +17,7 @@ pub const LIST_APPEND: i64 = LISTS.start + 2 * BLOCK;
 pub const SET: i64 = SETS.start;
 pub const SET_FULL: i64 = SETS.start + BLOCK;
 
-/// Of semaphores with two permits; those with more have the blocks after it.
+/// The block for semaphores with two permits. Those with more permits use the following blocks.
 pub const SEMAPHORE: i64 = SEMAPHORES.start;
 
 pub const COUNTER: i64 = COUNTERS.start;
@@ -40,14 +41,14 @@ pub const CAUSAL_REVERSE: i64 = 77 * BLOCK;
 pub const TRANSFERS: i64 = 78 * BLOCK;
 pub const WATCH: i64 = checker::store::STREAMS.start;
 
-// What a run writes beside its workloads is in no history.
+// The remaining keys are written by the harness itself, and do not appear in the history.
 
-/// The values that a store holds before a run, and those that are written over them in the background.
+/// The data that is preloaded before a run and overwritten in the background.
 pub const FILLING: i64 = 1_024 * BLOCK;
 pub const PROBES: i64 = 1_025 * BLOCK;
 pub const WARM_UP: i64 = 1_026 * BLOCK;
 // Faults write their markers and filler in block 1,027.
-/// For probes of stores that have no registers.
+/// The blocks for probes of stores that have no registers.
 pub const PROBED_LISTS: i64 = LISTS.end - BLOCK;
 pub const PROBED_SETS: i64 = SETS.end - BLOCK;
 pub const PROBED_COUNTERS: i64 = COUNTERS.end - BLOCK;

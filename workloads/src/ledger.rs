@@ -1,13 +1,13 @@
-//! The `ledger` workload: what was acknowledged must be there after recovery. The source of RPO.
+//! The `ledger` workload: every acknowledged write must survive recovery. It measures the recovery point (RPO).
 //!
-//! Each thread appends 1, 2, 3, ... to a ledger of its own, and never uses a number again, whatever
-//! became of it. So the numbers that a recovered ledger lacks are exactly what was lost, and the times
-//! of their acknowledgements tell how many seconds of work.
+//! Each thread appends 1, 2, 3, ... to its own ledger, and never reuses a number, whatever the outcome. The numbers
+//! missing from a recovered ledger are therefore exactly the lost writes, and their acknowledgement times give the
+//! seconds of work that were lost.
 //!
-//! A list that grows without end makes every read longer, so a ledger is kept in lists of
-//! [`APPENDS_PER_LIST`] numbers: the key of a list is
+//! An unbounded list would make every read slower, so a ledger is split into lists of [`APPENDS_PER_LIST`] numbers. The
+//! key of a list is
 //! `FIRST_KEY + thread * LISTS_PER_THREAD + generation`, and generation g of a thread holds the numbers
-//! from `g * APPENDS_PER_LIST + 1`. Threads keep their ledger when their process is replaced.
+//! from `g * APPENDS_PER_LIST + 1`. A thread keeps its ledger when its process is replaced.
 
 use crate::finale::until_ok;
 use crate::generator::Boxed;
@@ -22,12 +22,13 @@ use std::sync::Arc;
 
 /// Keys of this workload start here; no other workload uses them.
 pub const FIRST_KEY: i64 = keys::LEDGER;
-/// Lists that a thread can fill: more than any run reaches.
+/// Number of lists reserved for each thread, which is more than any run can fill.
 pub const LISTS_PER_THREAD: i64 = 1 << 20;
-/// After so many appends a thread goes on with its next list.
+/// Number of appends after which a thread moves on to its next list.
 pub const APPENDS_PER_LIST: i64 = 256;
 
-/// One value belongs to one run: the finale reads the lists that the generator has written.
+/// The `ledger` workload. Use one instance per run, because the final reads cover the lists that its generator has
+/// written.
 #[derive(Debug)]
 pub struct Ledger {
     ops_per_read: u32,
@@ -43,12 +44,12 @@ impl Default for Ledger {
     }
 }
 
-/// The list that holds a thread's `number`.
+/// Returns the key of the list that holds a thread's `number`.
 pub fn list_of(thread: u64, number: i64) -> i64 {
     FIRST_KEY + thread as i64 * LISTS_PER_THREAD + (number - 1) / APPENDS_PER_LIST
 }
 
-/// The ledger that a list belongs to: that of its thread.
+/// Returns the ledger that a list belongs to, identified by its thread.
 pub fn ledger_of(list: &Key) -> Key {
     match list {
         Key::Int(number) if *number >= FIRST_KEY => {
@@ -59,7 +60,7 @@ pub fn ledger_of(list: &Key) -> Key {
 }
 
 impl Ledger {
-    /// One operation in so many reads the thread's current list; 0: none does. 20 unless told.
+    /// Makes one in `count` operations read the thread's current list. 0 disables reads. The default is 20.
     pub fn ops_per_read(self, count: u32) -> Self {
         Self {
             ops_per_read: count,
@@ -80,7 +81,7 @@ impl Workload for Ledger {
     fn generator(&self, seed: u64) -> Boxed {
         let mut rng = seed::stream(seed, "ledger");
         let (ops_per_read, written) = (self.ops_per_read, Arc::clone(&self.written));
-        // The number that each thread used last.
+        // The last number that each thread has used.
         let mut numbers = BTreeMap::new();
         endless(Box::new(move |thread| {
             let last = numbers.entry(thread).or_insert(0);

@@ -1,20 +1,20 @@
-//! What clients do.
+//! Workloads: the operations that clients perform, and the checkers that verify the results.
 //!
-//! A [`Workload`] names a data type: its generator makes the operations, its finale the reads after
-//! recovery, its checkers judge. Generators are pure and seeded: they see only the [`Context`] that the
-//! interpreter hands them, so they run in virtual time in tests and in real time in a run.
+//! A [`Workload`] tests one data type. Its generator produces the operations, [`Workload::finale`] produces the final
+//! reads after recovery, and its checkers verify the history. Generators are pure and seeded. They see only the
+//! [`Context`] that the interpreter passes them, so they run in virtual time in tests and in real time in a run.
 //!
-//! | where | what |
+//! | item | purpose |
 //! |---|---|
 //! | [`generator`] | combinators: rates, limits, phases, keys, retries |
-//! | [`ALL`], [`by_name`] | the workloads, by which model each is judged, what can be chosen |
-//! | [`Register`], [`Ledger`] | the workloads of every run that names none |
-//! | [`objects`] | most others: objects of one kind, used for a while and replaced |
-//! | [`transactions`], [`Bank`], [`Transfers`] | those over keys that all threads share |
-//! | [`Union`] | several at once |
-//! | [`keys`] | which keys are whose |
-//! | [`seed`] | one stream of random numbers per component |
-//! | [`simulate`] | virtual time, for tests |
+//! | [`ALL`], [`by_name`] | the table of workloads, with their models and options |
+//! | [`Register`], [`Ledger`] | the default workloads |
+//! | [`objects`] | most other workloads: independent objects that are used for a while and then replaced |
+//! | [`transactions`], [`Bank`], [`Transfers`] | workloads whose keys are shared by all threads |
+//! | [`Union`] | several workloads in one run |
+//! | [`keys`] | the key range of each workload |
+//! | [`seed`] | one random stream per component |
+//! | [`simulate`] | runs generators in virtual time, for tests |
 
 pub mod bank;
 mod finale;
@@ -46,7 +46,7 @@ pub use union::Union;
 
 use checker::{Checker, Event, Op, ProcessId};
 
-/// What a generator may know when it is asked for the next operation.
+/// The state that a generator sees when it is polled for the next operation.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
     /// Nanoseconds since the start of the run.
@@ -59,12 +59,12 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// The worker thread of a process.
+    /// Returns the worker thread of a process.
     pub fn thread(&self, process: ProcessId) -> u64 {
         process.0 % self.threads.max(1)
     }
 
-    /// Gives the first free process the operation that is made for it; none is made while all are busy.
+    /// Creates an operation for the first free process. `make` is not called if all processes are busy.
     fn offer(&self, make: impl FnOnce(ProcessId) -> Op) -> Next {
         match self.free.first() {
             Some(process) => Next::Op(*process, make(*process)),
@@ -73,41 +73,42 @@ impl Context<'_> {
     }
 }
 
-/// A generator's answer.
+/// The result of polling a generator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// This process, which is free, invokes this operation now.
+    /// This free process should invoke this operation now.
     Op(ProcessId, Op),
-    /// Nothing now. Ask again at `until` (nanoseconds since the start) or after the next event,
-    /// whichever comes first; `None`: only after the next event.
+    /// No operation is ready. Poll again at `until` (nanoseconds since the start) or after the next event, whichever
+    /// comes first. With `None`, poll only after the next event.
     Pending { until: Option<u64> },
-    /// Never anything again.
+    /// The generator will produce no more operations.
     Done,
 }
 
-/// Makes operations.
+/// Produces the operations that clients invoke.
 pub trait Generator: Send {
     fn next(&mut self, ctx: &Context<'_>) -> Next;
 
-    /// Told about each invocation and completion of the operations that this generator made.
+    /// Called for each invocation and completion of an operation that this generator produced.
     fn observe(&mut self, _event: &Event) {}
 }
 
-/// A data type under test: what clients do with it and what must hold. A value belongs to one run: its
-/// finale reads what its generator has written.
+/// A data type under test: the operations on it, and the properties that must hold. Use one instance per run, because
+/// the final reads cover what its generator has written.
 pub trait Workload: Send + Sync {
     fn name(&self) -> &str;
     /// Name of the model in the history's header.
     fn model(&self) -> &str;
-    /// The operations of the main phase; endless unless limited by the caller.
+    /// Returns the generator for the main phase. It is endless unless the caller limits it.
     fn generator(&self, seed: u64) -> Box<dyn Generator>;
-    /// The reads after all faults are healed; ends by itself once each has succeeded.
+    /// Returns the generator for the final reads, which run after all faults are healed. It is done once each has
+    /// succeeded.
     fn finale(&self, seed: u64) -> Box<dyn Generator>;
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
-    /// The first keys of the blocks ([`checker::store::BLOCK`]) that are this workload's alone, as several run in one
-    /// history.
+    /// Returns the first keys of the blocks ([`checker::store::BLOCK`]) that this workload owns. They separate
+    /// workloads that share a history.
     fn blocks(&self) -> Vec<i64>;
-    /// Whether this operation belongs to this workload.
+    /// Returns whether an operation belongs to this workload.
     fn owns(&self, op: &Op) -> bool {
         judges::concerns(op, &self.blocks())
     }

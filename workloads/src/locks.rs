@@ -1,7 +1,7 @@
-//! Locks and semaphores: each thread is an owner, which acquires and releases in turn.
+//! Locks and semaphores. Each thread is an owner that alternately acquires and releases.
 //!
-//! A thread keeps its name when its process crashes, so it can release what its crashed process may have acquired.
-//! Whether it holds the lock shows when the release succeeds.
+//! A thread keeps its owner id when its process crashes, so it can release a lock that the crashed process may have
+//! acquired. A successful release shows that it did hold the lock.
 
 use crate::keys;
 use crate::objects::{Finale, Object, ObjectKind, Supply};
@@ -21,7 +21,7 @@ pub(crate) const FENCED_LOCK: ObjectKind = ObjectKind {
     ..MUTEX
 };
 
-/// A semaphore with so many permits, at least two.
+/// Returns the object kind for semaphores with this many permits, which must be at least two.
 pub(crate) fn semaphore(permits: i64) -> ObjectKind {
     ObjectKind {
         first_key: keys::SEMAPHORE + (permits - 2) * BLOCK,
@@ -31,14 +31,14 @@ pub(crate) fn semaphore(permits: i64) -> ObjectKind {
 
 struct Lock {
     place: Supply,
-    /// By thread; absent: it does not hold the lock.
+    /// What each thread believes. A thread without an entry does not hold the lock.
     believed: HashMap<u64, Belief>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Belief {
     Holds,
-    /// An acquire or release of unknown outcome.
+    /// The last acquire or release had an indefinite outcome.
     MayHold,
 }
 
@@ -57,7 +57,7 @@ impl Object for Lock {
             (_, Phase::Invoke) => held,
             (_, Phase::Info(_)) => Some(Belief::MayHold),
             (Op::Acquire { .. }, Phase::Ok(_)) => Some(Belief::Holds),
-            // Who certainly holds it tries again to give it back.
+            // A thread that definitely holds the lock retries the release.
             (Op::Release { .. }, Phase::Fail(_)) if held == Some(Belief::Holds) => held,
             _ => None,
         };

@@ -1,8 +1,8 @@
-//! Workloads of independent objects: most of them.
+//! The framework for workloads of independent objects, which most workloads use.
 //!
-//! A group of threads works on one object until that has had its share of operations, then on the next one, with keys
-//! of its own. So no object grows without end, an operation that crashed burdens the judging of one object only, and
-//! an object that is stuck (a lock whose holder crashed) is left behind. In the finale all objects are read.
+//! A group of threads works on one object for a fixed number of operations, and then moves on to a new object with its
+//! own keys. As a result, no object grows without bound, an indefinite operation slows the checking of only one object,
+//! and a stuck object (such as a lock whose holder crashed) is left behind. The final reads cover all objects.
 
 use crate::finale::{Drain, until_ok};
 use crate::generator::{Any, Boxed, Limit, PerKey};
@@ -16,26 +16,26 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Values and elements of one object are numbered within a block of their own.
+/// Size of the range from which one object's values and elements are numbered.
 pub const VALUES_PER_OBJECT: i64 = 1_000_000;
 
-/// One object, as its clients use it.
+/// Generates the operations on one object.
 pub trait Object: Send {
-    /// The next operation of a thread.
+    /// Returns the next operation of a thread.
     fn op(&mut self, thread: u64) -> Op;
 
-    /// How an operation went.
+    /// Called for each invocation and completion of this object's operations.
     fn observe(&mut self, _thread: u64, _event: &Event) {}
 }
 
-/// A function of the thread is an object that does not care how operations went.
+/// A closure over the thread number is an object that ignores outcomes.
 impl<F: FnMut(u64) -> Op + Send> Object for F {
     fn op(&mut self, thread: u64) -> Op {
         self(thread)
     }
 }
 
-/// Where an object's keys and values come from.
+/// The source of an object's keys, unique values and random numbers.
 pub struct Supply {
     /// The keys of this object.
     pub keys: Vec<Key>,
@@ -43,38 +43,39 @@ pub struct Supply {
     last_value: i64,
 }
 
-/// What is done with objects in the end.
+/// The final reads of an object.
 #[derive(Clone, Copy, Debug)]
 pub enum Finale {
-    /// Nothing.
+    /// There are no final reads.
     None,
-    /// Each of these operations until it has an answer.
+    /// Each of these operations is retried until it succeeds.
     Read(fn(&[Key]) -> Vec<Op>),
-    /// This operation until nothing is left.
+    /// This operation is repeated until the object is empty.
     Drain(fn(&Key) -> Op),
 }
 
-/// A kind of object.
+/// The definition of a type of object.
 #[derive(Clone, Copy, Debug)]
 pub struct ObjectKind {
-    /// Keys begin here and end with the block.
+    /// The first key. Keys extend to the end of its block.
     pub first_key: i64,
-    /// Keys of one object.
+    /// Number of keys per object.
     pub width: i64,
     pub make: fn(Supply) -> Box<dyn Object>,
     pub finale: Finale,
-    /// Whether the model takes all keys for one object, so that the objects must be shown to it one by one.
+    /// Whether the model treats all keys as one object, so that the objects must be checked separately.
     pub one_by_one: bool,
 }
 
-/// One value belongs to one run: the finale reads the objects that the generator has used.
+/// A workload of independent objects. Use one instance per run, because the final reads cover the objects that its
+/// generator has used.
 pub struct Objects {
     name: &'static str,
     model: String,
     kind: ObjectKind,
     ops: u64,
     threads: u64,
-    /// Numbers of the objects.
+    /// The numbers of the objects that have been used.
     used: Arc<Mutex<BTreeSet<i64>>>,
 }
 
@@ -84,7 +85,7 @@ struct OneObject {
 }
 
 impl Objects {
-    /// Each object has `ops` operations by `threads` threads.
+    /// Creates a workload in which `threads` threads perform `ops` operations on each object.
     pub fn new(
         name: &'static str,
         model: String,
@@ -104,7 +105,7 @@ impl Objects {
 }
 
 impl ObjectKind {
-    /// Objects of one key each.
+    /// Defines objects that have one key each.
     pub(crate) const fn single(
         first_key: i64,
         finale: Finale,
@@ -119,7 +120,7 @@ impl ObjectKind {
         }
     }
 
-    /// The number of the object that a key belongs to.
+    /// Returns the number of the object that a key belongs to.
     pub fn number(&self, key: &Key) -> Option<i64> {
         match key {
             Key::Int(key) => Some((key - self.first_key).div_euclid(self.width)),
@@ -127,7 +128,7 @@ impl ObjectKind {
         }
     }
 
-    /// The keys of an object, by its number.
+    /// Returns the keys of the object with this number.
     fn keys(&self, number: i64) -> Vec<Key> {
         let first = self.first_key + number * self.width;
         (first..first + self.width).map(Key::Int).collect()
@@ -135,13 +136,13 @@ impl ObjectKind {
 }
 
 impl Supply {
-    /// A value that this object has not had.
+    /// Returns a value that has not been used for this object before.
     pub fn fresh(&mut self) -> i64 {
         self.last_value += 1;
         self.last_value
     }
 
-    /// The key of an object that has one.
+    /// Returns the key of a single-key object.
     pub fn key(&self) -> Key {
         self.keys[0].clone()
     }
@@ -199,7 +200,8 @@ impl Workload for Objects {
     }
 }
 
-/// Objects of these numbers, each for `ops` operations by a group of `threads`. Those that are begun are noted in `used`.
+/// Returns a generator that uses the numbered objects in turn, each for `ops` operations by a group of `threads`.
+/// Objects are added to `used` when they are started.
 pub(crate) fn in_turns(
     numbers: Range<i64>,
     ops: u64,
@@ -218,7 +220,7 @@ pub(crate) fn in_turns(
     Box::new(PerKey::new(numbers.map(Key::Int), threads, begin))
 }
 
-/// The operations of one object, for whichever process is free.
+/// Returns a generator that emits one object's operations forever, to any free process.
 pub(crate) fn endless(object: Box<dyn Object>) -> Boxed {
     Box::new(OneObject { object, threads: 1 })
 }
@@ -234,8 +236,8 @@ impl Generator for OneObject {
     }
 }
 
-#[deprecated(note = "it is called Supply")]
+#[deprecated(note = "renamed to Supply")]
 pub type Place = Supply;
 
-#[deprecated(note = "it is called ObjectKind")]
+#[deprecated(note = "renamed to ObjectKind")]
 pub type Kind = ObjectKind;

@@ -1,4 +1,4 @@
-//! Queues and stacks: values go in once and come out; in the finale, until nothing is left.
+//! Queues and stacks. Clients insert unique values and remove them, and the final reads drain what is left.
 
 use crate::keys;
 use crate::objects::{Finale, Object, ObjectKind, Supply};

@@ -1,11 +1,9 @@
-//! The `register` workload: reads, writes and compare-and-sets of single values, judged for
-//! linearizability.
+//! The `register` workload: reads, writes and compare-and-sets of single values, checked for linearizability.
 //!
-//! Keys are independent. A group of threads works on one key until it has had its share of operations,
-//! then on the next: [`FIRST_KEY`], and so on, in the order in which they are taken up. No value is
-//! ever written twice: the n-th value of key k is `k * VALUES_PER_KEY + n`. So a read tells which write
-//! it saw, and judging is fast. A cas mostly expects what the key was last seen to hold, or hardly any
-//! would succeed.
+//! Keys are independent. A group of threads works on one key for a fixed number of operations, and then takes the next
+//! unused key, counting up from [`FIRST_KEY`]. No value is ever written twice: the n-th value of key k is `k *
+//! VALUES_PER_KEY + n`. Each read therefore identifies the write that it saw, which makes checking fast. A cas usually
+//! expects the value that was last observed, since few would succeed otherwise.
 
 use crate::finale::until_ok;
 use crate::generator::Boxed;
@@ -24,28 +22,29 @@ use std::sync::Arc;
 pub const FIRST_KEY: i64 = keys::REGISTER;
 pub const END_KEY: i64 = FIRST_KEY + BLOCK;
 
-/// Values of one key are numbered within a block of their own, so they are unique over all keys.
+/// Size of the range from which one key's values are numbered, so that values are unique across keys.
 pub const VALUES_PER_KEY: i64 = 1_000_000;
 
-/// One value belongs to one run: the finale reads the keys that the generator has used.
+/// The `register` workload. Use one instance per run, because the final reads cover the keys that its generator has
+/// used.
 #[derive(Debug)]
 pub struct Register {
     name: &'static str,
     first_key: i64,
     ops_per_key: u64,
     threads_per_key: u64,
-    /// Of read, write and cas.
+    /// The relative frequencies of read, write and cas.
     weights: [u32; 3],
     used: Arc<Mutex<BTreeSet<i64>>>,
 }
 
-/// The operations on one key.
+/// Generates the operations on one key.
 struct OneKey {
     key: Key,
     rng: Pcg64,
     weights: [u32; 3],
     next_value: i64,
-    /// What the key was last seen to hold.
+    /// The last observed value of the key.
     seen: Value,
 }
 
@@ -63,7 +62,7 @@ impl Default for Register {
 }
 
 impl Register {
-    /// The workload `cas-register`: 2 : 2 : 6, on keys of its own.
+    /// Returns the workload `cas-register`, which has its own keys and the weights 2 : 2 : 6.
     pub fn mostly_cas() -> Self {
         Self {
             name: "cas-register",
@@ -72,7 +71,7 @@ impl Register {
         }
     }
 
-    /// Operations after which a key is replaced: at most [`VALUES_PER_KEY`]. 1,000 unless told.
+    /// Sets the number of operations after which a key is replaced, at most [`VALUES_PER_KEY`]. The default is 1,000.
     pub fn ops_per_key(self, count: u64) -> Self {
         Self {
             ops_per_key: count.clamp(1, VALUES_PER_KEY as u64),
@@ -80,7 +79,7 @@ impl Register {
         }
     }
 
-    /// Threads that work on one key at a time. 5 unless told.
+    /// Sets the number of threads that work on one key at a time. The default is 5.
     pub fn threads_per_key(self, count: u64) -> Self {
         Self {
             threads_per_key: count.max(1),
@@ -88,7 +87,7 @@ impl Register {
         }
     }
 
-    /// How much of the operations is read, write and cas. 5 : 3 : 2 unless told.
+    /// Sets the relative frequencies of read, write and cas. The default is 5 : 3 : 2.
     pub fn weights(self, read: u32, write: u32, cas: u32) -> Self {
         Self {
             weights: [read, write, cas],
@@ -108,7 +107,7 @@ impl Workload for Register {
 
     fn generator(&self, seed: u64) -> Boxed {
         let (name, first_key, weights) = (self.name, self.first_key, self.weights);
-        // A key's values must not run over: 2^40 keys of a million values stay below 2^63.
+        // Values cannot overflow: 2^40 keys with a million values each stay below 2^63.
         let keys = first_key..first_key + BLOCK;
         let (ops, threads) = (self.ops_per_key, self.threads_per_key);
         in_turns(keys, ops, threads, &self.used, move |key| {
@@ -158,7 +157,7 @@ impl Object for OneKey {
                 value: self.fresh(),
             }
         } else {
-            // One in eight expects any earlier value: it should fail, and must not succeed.
+            // One cas in eight expects a random earlier value, which tests that a mismatch is rejected.
             let from = if self.rng.random_ratio(1, 8) {
                 let first = self.next_value / VALUES_PER_KEY * VALUES_PER_KEY;
                 Value::Int(self.rng.random_range(first..=self.next_value))

@@ -1,4 +1,4 @@
-//! Registers that are used together: by transactions, by reads of several, or by clients that see one cause another.
+//! Workloads over groups of registers: transactions, multi-key reads, and causal consistency.
 
 use crate::keys;
 use crate::objects::{Finale, Object, ObjectKind, Supply};
@@ -46,7 +46,7 @@ fn read_all(keys: &[Key]) -> Op {
     Op::ReadAll { keys: keys.into() }
 }
 
-/// A transaction that reads them all.
+/// Returns a transaction that reads all of these keys.
 fn transaction(keys: &[Key]) -> Op {
     let reads = keys.iter().map(|key| Mop::Read { key: key.clone() });
     Op::Txn {
@@ -54,7 +54,7 @@ fn transaction(keys: &[Key]) -> Op {
     }
 }
 
-/// Transactions of one to three reads and writes; every value is new.
+/// Generates transactions of one to three reads and writes, with unique values.
 fn transactions(mut place: Supply) -> Box<dyn Object> {
     Box::new(move |_| {
         let length = place.rng.random_range(1..=3);
@@ -72,8 +72,8 @@ fn transactions(mut place: Supply) -> Box<dyn Object> {
     })
 }
 
-/// Reads and writes of single registers; every value is new. The threads talk to several servers, and what one of
-/// them read before it wrote is a cause of what it wrote.
+/// Generates single-register reads and writes, with unique values. The threads use different servers, and a thread's
+/// write causally depends on everything that it has read before.
 fn one_at_a_time(mut place: Supply) -> Box<dyn Object> {
     Box::new(move |_| {
         let key = place.any_key();
@@ -87,7 +87,7 @@ fn one_at_a_time(mut place: Supply) -> Box<dyn Object> {
     })
 }
 
-/// Each register is written once, one after the other, and meanwhile all are read at once.
+/// Writes each register once, in order, interleaved with reads of all registers at once.
 fn once_each(
     mut place: Supply,
     write: fn(Key, Value) -> Op,

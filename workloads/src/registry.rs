@@ -1,24 +1,24 @@
-//! The workloads by name: what each does, by which model it is judged, and what can be chosen.
+//! The table of workloads, with their models and options, and lookup by name.
 
 use crate::objects::Objects;
 use crate::transactions::{Shape, Transactions, Write};
 use crate::{Bank, Ledger, Register, Transfers, Union, Workload, locks, queues, registers, values};
 use std::collections::BTreeMap;
 
-/// What `shakedown list` tells of a workload.
+/// A workload's entry in `shakedown list`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Description {
     pub name: &'static str,
-    /// The model that judges it, as [`checker::checkers_for`] names it; without its argument.
+    /// The name of its model in [`checker::checkers_for`], without the argument.
     pub model: &'static str,
-    /// Its share when several run together.
+    /// Its relative share of operations when several workloads run together.
     pub weight: u32,
     pub about: &'static str,
-    /// What `NAME:OPTION=NUMBER` can change.
+    /// The options that `NAME:OPTION=NUMBER` can set.
     pub options: &'static [Choice],
 }
 
-/// An option of a workload.
+/// An option of a workload. `least` and `most` are its minimum and maximum values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Choice {
     pub name: &'static str,
@@ -64,7 +64,7 @@ const fn choice(
     }
 }
 
-/// Objects that are used by several threads for a while and then replaced.
+/// Returns the options for objects that several threads share for a while before they are replaced.
 const fn shared(ops: u64, most: u64, threads: u64) -> [Choice; 2] {
     [
         choice(
@@ -90,16 +90,16 @@ const REGISTER: &[Choice] = &[
         "cas",
         USUAL_CAS,
         [0, 10],
-        "operations in ten that are cas; 0 for stores without it",
+        "how many of every ten operations are cas; 0 for stores without it",
     ),
 ];
 const USUAL_CAS: u64 = 2;
-/// Of objects that are judged by trying many orders.
+/// Options for objects whose check must search many orders.
 const SHORTEST: &[Choice] = &shared(60, 1_000_000, 3);
 const LONG: &[Choice] = &shared(1_000, 1_000_000, 5);
-/// A read of a set shows at most 1,000 elements.
+/// Options for sets, where a read returns at most 1,000 elements.
 const SETS: &[Choice] = &shared(400, 1_000, 5);
-/// One object for everybody.
+/// Options for a single object that all threads share.
 const ONE: &[Choice] = &shared(1_000_000, 1_000_000, 1_024);
 const SEMAPHORE: &[Choice] = &[
     SHORT[0],
@@ -108,35 +108,35 @@ const SEMAPHORE: &[Choice] = &[
         "permits",
         2,
         [2, 16],
-        "how many may hold the semaphore at once",
+        "how many owners may hold the semaphore at once",
     ),
 ];
 const BANK: &[Choice] = &[
     choice("accounts", 8, [2, 100], "number of accounts"),
-    choice("balance", 100, [0, 1_000_000], "what each holds at first"),
+    choice("balance", 100, [0, 1_000_000], "initial balance of each account"),
 ];
 const WATCH: &[Choice] = &[
     choice(
         "resumes",
         5,
         [0, 100],
-        "watches in a hundred that subscribe anew, at another position",
+        "percentage of watches that resubscribe at another position",
     ),
     choice(
         "removes",
         0,
         [0, 100],
-        "published values in a hundred that are removed again",
+        "percentage of published values that are removed again",
     ),
 ];
 const TRANSACTIONS: &[Choice] = &[
-    choice("keys", 8, [1, 64], "keys that are used at a time"),
-    choice("steps", 4, [1, 16], "most steps of a transaction"),
+    choice("keys", 8, [1, 64], "number of keys in use at a time"),
+    choice("steps", 4, [1, 16], "maximum number of steps in a transaction"),
     choice(
         "writes-per-key",
         64,
         [1, 1_024],
-        "most writes before a key is replaced",
+        "maximum number of writes before a key is replaced",
     ),
 ];
 
@@ -155,17 +155,17 @@ const fn entry(
     }
 }
 
-/// All single workloads, and the models that judge them.
+/// All individual workloads, with the models that check them.
 #[rustfmt::skip]
 pub const ALL: &[Description] = &[
     Description { weight: 3, ..entry("register", "cas-register", REGISTER,
         "read, write and cas over independent keys; must be linearizable") },
     entry("ledger", "ledger", &[],
-        "append 1, 2, 3, ... to a list per thread; what was acknowledged must survive (RPO)"),
+        "append 1, 2, 3, ... to a list per thread; acknowledged appends must survive (RPO)"),
     entry("cas-register", "cas-register", LONG,
-        "as register, and most operations are cas"),
+        "like register, but most operations are cas"),
     entry("key-value", "key-value", SHORT,
-        "get, put, delete, cas and append of texts; must be linearizable"),
+        "get, put, delete, cas and append of strings; must be linearizable"),
     entry("multi-register", "multi-register", SHORTEST,
         "transactions of reads and writes over three registers; must be linearizable together"),
     entry("mutex", "mutex", SHORT,
@@ -177,29 +177,29 @@ pub const ALL: &[Description] = &[
     entry("counter", "counter", SHORT,
         "add and read; must be linearizable"),
     entry("counter-bounds", "counter-bounds", LONG,
-        "add and read; reads must lie between what must and what may have been added"),
+        "add and read; a read must lie between the sums of the acknowledged and the attempted adds"),
     entry("monotonic", "monotonic", ONE,
-        "add 1 and read; what is read must never get less"),
+        "add 1 and read; the value must never decrease"),
     entry("set", "set", SHORT,
         "add, remove and read all; must be linearizable"),
     entry("set-full", "set-full", SETS,
-        "add and read all; what was added must be seen from then on"),
+        "add and read all; an added element must appear in all later reads"),
     entry("fifo-queue", "fifo-queue", SHORT,
         "enqueue and dequeue; must be linearizable"),
     entry("total-queue", "total-queue", LONG,
-        "enqueue and dequeue, in the end all; what went in must come out, once"),
+        "enqueue and dequeue, then drain; every enqueued value must be dequeued exactly once"),
     entry("kafka", "kafka", LONG,
-        "send and poll by offset, in the end all; no record may be lost, there twice or out of order"),
+        "send and poll by offset, then poll all; no record may be lost, duplicated or reordered"),
     entry("stack", "stack", SHORTEST,
         "push and pop; must be linearizable"),
     entry("log", "log", SHORT,
         "append and read all; must be linearizable"),
     entry("unique-ids", "unique-ids", ONE,
-        "ask for ids; none may be given twice"),
+        "generate ids; none may be issued twice"),
     entry("bank", "bank", BANK,
-        "transfer between accounts and read all of them; the total must stay"),
+        "transfer between accounts and read all of them; the total must stay constant"),
     entry("transfers", "transfers", BANK,
-        "transfer between accounts and read one at a time; in the end nothing may be missing"),
+        "transfer between accounts and read one at a time; the final total must be unchanged"),
     entry("list-append", "list-append", TRANSACTIONS,
         "transactions that read and append to lists; must be strictly serializable"),
     entry("rw-register", "rw-register", TRANSACTIONS,
@@ -207,14 +207,14 @@ pub const ALL: &[Description] = &[
     entry("long-fork", "long-fork", &shared(40, 1_000_000, 5),
         "write each of four registers once and read all; reads must agree on the order"),
     entry("causal", "causal", SHORT,
-        "read and write three registers; who sees an effect must see its causes"),
+        "read and write three registers; a client that sees an effect must also see its causes"),
     entry("causal-reverse", "causal-reverse", &shared(100, 1_000_000, 5),
-        "write ten registers one after the other and read all; none may be seen without those before"),
+        "write ten registers in order and read all; no write may be visible without the earlier ones"),
     entry("watch", "watch", WATCH,
-        "publish to a stream and subscribe to it; every event must come once and in order"),
+        "publish to a stream and subscribe to it; every event must arrive exactly once and in order"),
 ];
 
-/// What was chosen for a workload.
+/// The option values for a workload, including defaults.
 struct Chosen(BTreeMap<&'static str, u64>);
 
 impl Chosen {
@@ -264,7 +264,7 @@ impl Chosen {
     }
 }
 
-/// A workload by name; `register+ledger` runs both, `bank:accounts=4` has four accounts.
+/// Creates a workload by name. `register+ledger` runs both, and `bank:accounts=4` sets an option.
 pub fn by_name(name: &str) -> Result<Box<dyn Workload>, UnknownWorkload> {
     let mut parts = Vec::new();
     let mut names: Vec<&str> = Vec::new();
@@ -303,7 +303,7 @@ fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
             let (plain, cas) = (Register::default(), chosen.of("cas"));
             return register(match cas {
                 USUAL_CAS => plain,
-                // The rest is read and written 5 : 3.
+                // The other operations are reads and writes in the ratio 5 : 3.
                 cas => plain.weights(5 * (10 - cas as u32), 3 * (10 - cas as u32), 8 * cas as u32),
             });
         }
@@ -338,7 +338,7 @@ fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
         "fifo-queue" => queues::FIFO_QUEUE,
         "total-queue" => queues::TOTAL_QUEUE,
         "stack" => queues::STACK,
-        other => unreachable!("{other} is in the table and is not made"),
+        other => unreachable!("{other} is in the table but has no constructor"),
     };
     Box::new(Objects::new(known.name, model, kind, ops, threads))
 }

@@ -1,22 +1,22 @@
-//! One seed, one stream of random numbers per component.
+//! Derives an independent random stream for each component from one seed.
 //!
-//! A stream is named after the component that draws from it, so adding a fault or a workload does not
-//! shift what the others draw: `stream(42, "register")` is the same whatever else runs. PCG's output
-//! is specified, so the same seed gives the same plan on every machine; the tests hold it still.
+//! A stream is named after the component that uses it, so adding a fault or a workload does not change the numbers that
+//! the others get: `stream(42, "register")` is the same whatever else runs. PCG's output is specified, so a seed gives
+//! the same plan on every machine. Tests pin these values.
 
 use rand_pcg::Pcg64;
 
-/// The stream of the component `name` under `seed`. Use a path for parts: `register/key/7`.
+/// Returns the stream of the component `name` for `seed`. Use a path for subcomponents: `register/key/7`.
 pub fn stream(seed: u64, name: &str) -> Pcg64 {
     let name = fnv1a(name.as_bytes());
-    // Four mixed words: PCG's own seeding hardly mixes, and seeds 1 and 2 should share nothing.
+    // Mix all four words first: PCG's own seeding barely mixes, and the streams of seeds 1 and 2 should be unrelated.
     let mut mix = SplitMix(seed ^ name.rotate_left(32));
     let state = mix.wide();
     let mut mix = SplitMix(name);
     Pcg64::new(state, mix.wide())
 }
 
-/// A seed of its own for a part that takes a seed and not a stream.
+/// Derives a separate seed for a component that takes a seed rather than a stream.
 pub fn derive(seed: u64, name: &str) -> u64 {
     SplitMix(seed ^ fnv1a(name.as_bytes()).rotate_left(17)).word()
 }

@@ -1,9 +1,9 @@
-//! Runs a generator in virtual time against an imaginary store, for tests of generators, workloads and
-//! checkers: no clock, no network, the same history for the same seed.
+//! Runs a generator in virtual time against a simulated store, for tests of generators, workloads and checkers. There
+//! is no real clock or network, so a seed always gives the same history.
 //!
-//! The store is the reference store ([`checker::store`]) and atomic: each operation takes effect at one moment between its invocation and its
-//! completion. An [`Imperfect`](Mood) simulation lets some operations fail, and some end with an
-//! unknown outcome, which then take effect at once, late, or never.
+//! The store is the reference store ([`checker::store`]), and is atomic: each operation takes effect at one instant
+//! between its invocation and its completion. In an [`Imperfect`](Mood) simulation, some operations fail and some have
+//! an indefinite outcome. The latter take effect immediately, later, or never.
 
 use crate::{Context, Generator, Next, Workload, seed};
 use checker::{Event, History, Op, Phase, ProcessId, Reason, Ret};
@@ -14,24 +14,24 @@ use std::collections::{BTreeSet, BinaryHeap};
 
 pub use checker::store::Store;
 
-/// How the imaginary store treats its clients.
+/// The failure behavior of the simulated store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mood {
-    /// Every operation gets its answer.
+    /// Every operation gets a response.
     Perfect,
-    /// Of 100 operations so many fail without effect, and so many end unknown.
+    /// `fail` percent of the operations fail without effect, and `info` percent have an indefinite outcome.
     Imperfect { fail: u32, info: u32 },
 }
 
-/// A simulation to be run.
+/// The parameters of a simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Simulation {
     pub seed: u64,
     pub threads: u64,
     pub mood: Mood,
-    /// Nanoseconds that an operation takes, at least and at most.
+    /// Minimum and maximum latency of an operation, in nanoseconds.
     pub latency: (u64, u64),
-    /// Virtual nanoseconds after which the generator is not asked any more.
+    /// Virtual nanoseconds after which the generator is no longer polled.
     pub end: u64,
 }
 
@@ -44,7 +44,7 @@ enum FlightStep {
 struct Flight {
     process: ProcessId,
     op: Op,
-    /// Decided in advance; `Ok` is filled in when the effect takes place.
+    /// The outcome, which is decided in advance. The result of an `Ok` is filled in when the operation takes effect.
     phase: Phase,
     effect: bool,
 }
@@ -62,18 +62,18 @@ impl Default for Simulation {
 }
 
 impl Simulation {
-    /// Runs the generator to its end, or until [`end`](Self::end), and gives what the clients saw.
+    /// Runs the generator until it is done or [`end`](Self::end) is reached, and returns the history.
     ///
     /// # Panics
-    /// When the generator waits for an event that can't come, or names a process that is not free.
+    /// Panics if the generator waits for an event that cannot happen, or picks a process that is not free.
     pub fn run(&self, generator: &mut dyn Generator) -> History {
         let mut history = History::default();
         self.go_on(&mut Store::default(), &mut history, generator);
         history
     }
 
-    /// As [`run`](Self::run), going on with a store and a history, under fresh processes: a finale
-    /// after a main phase.
+    /// Like [`run`](Self::run), but continues an existing store and history with new processes, such as for the final
+    /// reads after a main phase.
     pub fn go_on(&self, store: &mut Store, history: &mut History, generator: &mut dyn Generator) {
         let mut rng = seed::stream(self.seed, "simulate");
         let start = history.events.last().map_or(0, |event| event.time + 1);
@@ -95,7 +95,7 @@ impl Simulation {
                 match generator.next(&context) {
                     Next::Op(process, op) => {
                         let at = free.iter().position(|other| *other == process);
-                        free.remove(at.expect("a generator names a free process"));
+                        free.remove(at.expect("the generator must pick a free process"));
                         let flight =
                             self.launch(process, op, time, flights.len(), &mut steps, &mut rng);
                         let event =
@@ -118,7 +118,7 @@ impl Simulation {
             }
             let Some(Reverse((at, step, flight))) = steps.pop() else {
                 let over = done || time - start >= self.end;
-                assert!(over, "a generator waits for an event that can't come");
+                assert!(over, "a generator waits for an event that cannot happen");
                 return;
             };
             time = at;
@@ -155,7 +155,7 @@ impl Simulation {
         }
     }
 
-    /// Decides when an operation takes effect and how it will end.
+    /// Decides an operation's outcome, and schedules its effect and its completion.
     fn launch(
         &self,
         process: ProcessId,
@@ -174,7 +174,7 @@ impl Simulation {
             }
             Mood::Imperfect { fail, info } if draw < fail + info => {
                 let happens = rng.random_bool(0.5);
-                // Perhaps long after its client has given up.
+                // The effect may happen long after the client has given up.
                 effect_at += rng.random_range(0..=10 * self.latency.1);
                 (Phase::Info(Reason::new("timeout")), happens)
             }
@@ -191,8 +191,8 @@ impl Simulation {
     }
 }
 
-/// Operations that a workload has its clients perform, one of each name, from a second of virtual time and its finale:
-/// what a store must be able to do.
+/// Returns one example of each type of operation that a store must support for a workload. They are sampled from one
+/// second of virtual time and the final reads.
 pub fn operations(workload: &dyn Workload) -> Vec<Op> {
     let simulation = Simulation {
         end: 1_000_000_000,

@@ -1,9 +1,9 @@
-//! Transactions over keys that come and go: `list-append` and `rw-register`.
+//! The transactional workloads `list-append` and `rw-register`, over a changing set of keys.
 //!
-//! All threads work on a few keys at a time, some of them much more often than others; a key is replaced when it has
-//! been written so many times as was drawn for it, between one and the limit, the small numbers more often. Keys that
-//! live shortly show what goes wrong when a key is new; keys that live long show long chains of versions. (The
-//! distributions follow Elle's generator; a constant number of writes per key is known to miss bugs.)
+//! All threads work on a few keys at a time, with a skewed distribution. A key is replaced after a random number of
+//! writes between one and the limit, biased toward small numbers. Short-lived keys expose bugs with new keys, and
+//! long-lived keys produce long version chains. The distributions follow Elle's generator; a constant number of writes
+//! per key is known to miss bugs.
 
 use crate::finale::until_ok;
 use crate::generator::Boxed;
@@ -16,10 +16,10 @@ use rand_pcg::Pcg64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// Keys read by one transaction of the finale.
+/// Number of keys that each final read transaction covers.
 const FINAL_READS: usize = 8;
 
-/// What transactions do besides reading.
+/// The type of write that transactions perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Write {
     /// Append a number to a list.
@@ -28,22 +28,23 @@ pub enum Write {
     Set,
 }
 
-/// One value belongs to one run: the finale reads the keys that the generator has used.
+/// A transactional workload. Use one instance per run, because the final reads cover the keys that its generator has
+/// used.
 pub struct Transactions {
     write: Write,
     shape: Shape,
-    /// How many keys were used.
+    /// Number of keys used so far.
     used: Arc<AtomicI64>,
 }
 
-/// How large transactions and lives of keys are.
+/// Limits on the size of transactions and the lifetime of keys.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
-    /// Keys that are used at a time.
+    /// Number of keys in use at a time.
     pub keys: u64,
-    /// Steps of a transaction at the most.
+    /// Maximum number of steps in a transaction.
     pub steps: u64,
-    /// Writes to a key at the most.
+    /// Maximum number of writes to a key.
     pub writes: u64,
 }
 
@@ -59,7 +60,7 @@ struct Mix {
 struct Live {
     key: Key,
     written: i64,
-    /// Replaced after so many writes.
+    /// Number of writes after which the key is replaced.
     end: i64,
 }
 
@@ -133,7 +134,7 @@ impl Workload for Transactions {
 impl Mix {
     fn fresh_key(&mut self) -> Live {
         let number = self.used.fetch_add(1, Ordering::Relaxed);
-        // Half of the draws are below the root of the limit.
+        // Log-uniform: half of the values are below the square root of the limit.
         let exponent: f64 = self.rng.random();
         let end = (self.shape.writes as f64).powf(exponent).round() as i64;
         Live {

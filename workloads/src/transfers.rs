@@ -1,5 +1,5 @@
-//! The `transfers` workload: transfers between accounts that need not be in one part of the store, so that there is no moment
-//! at which all can be read. They are read one at a time, and in the end until all that was under way has arrived.
+//! The `transfers` workload: transfers between accounts that may be in different shards, so they cannot all be read
+//! atomically. Accounts are read one at a time, and the final reads repeat until all transfers in flight have arrived.
 
 use crate::bank::{Accounts, transfer};
 use crate::finale::{PAUSE, TIME, TRIES};
@@ -15,7 +15,7 @@ pub const FIRST_KEY: i64 = keys::TRANSFERS;
 pub struct Transfers(Accounts);
 
 impl Transfers {
-    /// At least two accounts, each with this balance at first.
+    /// Creates the workload with at least two accounts, each with this initial balance.
     pub fn new(accounts: u64, balance: u64) -> Self {
         Self(Accounts::new("transfers", FIRST_KEY, accounts, balance))
     }
@@ -63,11 +63,11 @@ impl Workload for Transfers {
     }
 }
 
-/// Reads all accounts, one after the other, and again after a pause as long as something is missing.
+/// Reads all accounts individually, and repeats that after a pause until they add up to the total.
 struct Arrival {
     total: i64,
     accounts: Retries<Key>,
-    /// The balances of this round; 0 where there was no answer.
+    /// The balances read in this round, with 0 for a failed read.
     read: Vec<(Key, i64)>,
     rounds: u32,
 }

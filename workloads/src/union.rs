@@ -5,8 +5,8 @@ use crate::judges::Scoped;
 use crate::{Workload, seed};
 use checker::Checker;
 
-/// Every thread works on all of them, choosing at random by weight. Their keys do not collide, and each is judged by
-/// the operations on its own keys.
+/// Combines workloads. Every thread works on all of them, choosing at random by weight. Their keys are disjoint, and
+/// each is checked only on the operations on its own keys.
 pub struct Union {
     name: String,
     model: String,

@@ -1,4 +1,4 @@
-//! Texts that can be deleted and lengthened, counters, sets, logs and ids.
+//! Single-key objects: strings that support delete and append, counters, sets, logs and id generators.
 
 use crate::keys;
 use crate::objects::{Finale, Object, ObjectKind, Supply};
@@ -36,10 +36,10 @@ fn list_each(keys: &[Key]) -> Vec<Op> {
     keys.iter().map(list).collect()
 }
 
-/// Gets, puts, deletes, cas and appends of text; no text is put or appended twice.
+/// Generates gets, puts, deletes, cas and appends of strings. No string is written or appended twice.
 struct KeyValue {
     place: Supply,
-    /// What the key was last seen to hold.
+    /// The last observed value of the key.
     seen: Value,
 }
 
@@ -47,7 +47,7 @@ impl Object for KeyValue {
     fn op(&mut self, _thread: u64) -> Op {
         let key = self.place.key();
         let draw = self.place.rng.random_range(0..10);
-        // Neither can be taken for a number, whatever it is appended to.
+        // This cannot be mistaken for a number, whatever it is appended to.
         let text = format!("v{};", self.place.fresh());
         match draw {
             0..4 => Op::Read { key },
@@ -73,7 +73,7 @@ impl Object for KeyValue {
     }
 }
 
-/// Keeps what a register was last seen to hold.
+/// Updates `seen` with the register value that an event reveals, if any.
 pub(crate) fn note_value(seen: &mut Value, event: &Event) {
     *seen = match (&event.op, &event.phase) {
         (Op::Read { .. }, Phase::Ok(Ret::Value(value)))
@@ -83,7 +83,7 @@ pub(crate) fn note_value(seen: &mut Value, event: &Event) {
     };
 }
 
-/// Additions and reads of a number; 0 is never added.
+/// Generates adds and reads of a counter. It never adds 0.
 fn counter(mut place: Supply, least: i64, greatest: i64) -> Box<dyn Object> {
     Box::new(move |_| {
         let key = place.key();
@@ -98,7 +98,7 @@ fn counter(mut place: Supply, least: i64, greatest: i64) -> Box<dyn Object> {
     })
 }
 
-/// Additions of new elements, removals where they are wanted, and reads of all.
+/// Generates adds of new elements, reads of the whole set, and removals if `removes` is set.
 fn set(mut place: Supply, removes: bool) -> Box<dyn Object> {
     let mut added = Vec::new();
     Box::new(move |_| {
@@ -117,7 +117,7 @@ fn set(mut place: Supply, removes: bool) -> Box<dyn Object> {
     })
 }
 
-/// Appends of new numbers, and reads of the whole list.
+/// Generates appends of unique numbers, and reads of the whole list.
 fn log(mut place: Supply) -> Box<dyn Object> {
     Box::new(move |_| match place.rng.random_ratio(1, 3) {
         true => Op::List { key: place.key() },

@@ -1,7 +1,8 @@
-//! The `watch` workload: half of the threads publish to one stream, and the others follow it.
+//! The `watch` workload: half of the threads publish to one stream, and the others watch it.
 //!
-//! A watcher asks for what comes after the last position that it got, so its client can keep one subscription open. Now and
-//! then it resumes at a position that any watcher got lately: in the past, or ahead of its own server.
+//! A watcher requests the events after the last position that it received, so its client can keep one subscription
+//! open. Occasionally it resumes at a position that any watcher has recently received, which may be in its past or
+//! ahead of its own server.
 
 use crate::finale::{PAUSE, TIME, TRIES};
 use crate::generator::{Boxed, Retries, TimeLimit};
@@ -13,16 +14,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 const STREAM: Key = Key::Int(keys::WATCH);
-/// Watchers resume at one of so many latest positions.
+/// Number of recent positions at which watchers may resume.
 const RECENT: usize = 256;
-/// Values of the finale begin here, beyond those of any load.
+/// The first value that the final phase publishes, far above any value of the main phase.
 const FINAL: i64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Watch {
-    /// Of a hundred watches.
+    /// Percentage of watches that resume at another position.
     pub resumes: u32,
-    /// Of a hundred published values.
+    /// Percentage of published values that are removed again.
     pub removes: u32,
 }
 
@@ -32,12 +33,12 @@ struct Load {
     threads: u64,
     published: i64,
     to_remove: VecDeque<i64>,
-    /// By thread.
+    /// The position of each watching thread.
     positions: BTreeMap<u64, i64>,
     recent: BTreeSet<i64>,
 }
 
-/// Publishes one more event, and watches from the beginning until it comes: whatever was acknowledged stands before it.
+/// Publishes one more event, and watches from the beginning until it arrives. All acknowledged events precede it.
 struct Finale {
     due: Retries<Op>,
     last: i64,
@@ -91,7 +92,7 @@ fn watch(after: i64) -> Op {
     Op::Watch { key: STREAM, after }
 }
 
-/// The position that a watch has come to, if it got anything.
+/// Returns the position of the last event that a watch received, if any.
 fn reached(event: &Event) -> Option<i64> {
     match &event.phase {
         Phase::Ok(Ret::Map(given)) => match given.last()? {

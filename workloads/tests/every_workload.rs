@@ -1,4 +1,4 @@
-//! Every workload of the table in virtual time, against the reference store.
+//! Runs every registered workload in virtual time against the reference store.
 
 use checker::{Budget, History, Key, Mop, Op, Phase, Ret, Validity, Value, check_all};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,8 @@ fn simulation(mood: Mood) -> Simulation {
 
 const IMPERFECT: Mood = Mood::Imperfect { fail: 3, info: 3 };
 
-/// A main phase of so many operations, then the finale; and where it begins.
+/// Runs a main phase of `ops` operations and the final reads. Returns the history and the index at which the final
+/// reads begin.
 fn run(workload: &dyn Workload, mood: Mood, ops: u64) -> (History, usize) {
     let simulation = simulation(mood);
     let (mut store, mut history) = (Store::default(), History::default());
@@ -46,7 +47,7 @@ fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
         let workload = by_name(known.name).unwrap();
         let (history, _) = run(workload.as_ref(), Mood::Perfect, 300);
         let ops: Vec<&Op> = invocations(&history).collect();
-        // A transfer may go from one part of a store to another, and is then no moment for both.
+        // In `transfers`, a transfer may cross shards, so it is not atomic.
         let together = known.name != "transfers" && ops.iter().any(|op| op.key().is_none());
         for op in ops {
             let keys: Vec<&Key> = match op {
@@ -63,7 +64,7 @@ fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
     }
 }
 
-/// An operation in the form of its line in a file, short.
+/// Formats an operation as a short line for the file of expected plans.
 fn shown(op: &Op) -> String {
     let of = |key: &Key| match key {
         Key::Int(number) => format!("{}.{}", number >> 40, number & ((1 << 40) - 1)),
@@ -97,9 +98,8 @@ fn shown(op: &Op) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// The plan of a seed is part of what a run promises to repeat. If this test fails because a generator was changed on
-/// purpose, the new plans are right (`PLANS=1 cargo test -p workloads` writes them down); if a dependency was updated,
-/// they are not.
+/// A seed must always give the same plan. If this test fails because a generator was changed on purpose, update the
+/// expected plans with `PLANS=1 cargo test -p workloads`. If it fails after a dependency update, that is a regression.
 #[test]
 fn seed_42_gives_the_plans_it_always_gave() {
     let mut plans = String::new();
@@ -171,7 +171,7 @@ fn the_reference_store_serves_every_operation_and_most_succeed() {
             }
         }
         let share = match known.name {
-            // Most threads wait for one.
+            // Most acquires fail, because another thread holds the lock.
             "mutex" | "fenced-lock" | "semaphore" => 5,
             _ => 2,
         };
@@ -293,7 +293,7 @@ fn a_bank_opens_once_whatever_fails_and_keeps_its_total() {
             if let Phase::Ok(Ret::Map(balances)) = &event.phase {
                 let balance = |value: &Value| match value {
                     Value::Int(balance) => *balance,
-                    other => panic!("seed {seed}: {other} is no balance"),
+                    other => panic!("seed {seed}: {other} is not a balance"),
                 };
                 let total: i64 = balances.iter().map(|(_, value)| balance(value)).sum();
                 assert_eq!(total, 100, "seed {seed}");
@@ -311,7 +311,7 @@ fn threads_give_back_what_they_hold() {
     let granted = history.events.iter().filter(|event| {
         matches!(event.op, Op::Acquire { .. }) && matches!(event.phase, Phase::Ok(_))
     });
-    // A lock whose holder crashed does not stay locked for ever.
+    // A lock whose holder crashed does not stay locked forever.
     assert!(granted.count() > 200);
 }
 

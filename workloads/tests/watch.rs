@@ -1,11 +1,11 @@
-//! The workload `watch` and its judge, against streams that are right and wrong.
+//! Tests the `watch` workload and its checker on valid and invalid streams.
 
 use checker::subscriptions::Subscriptions;
 use checker::{Budget, Checker, History, Phase, Ret, Validity, Verdict};
 use workloads::generator::Limit;
 use workloads::simulate::{Mood, Simulation, Store};
 
-/// Operations one after the other, each as `f argument [type [answer]]`.
+/// Checks a sequential history. Each operation is written as `f argument [type [result]]`.
 fn judged(operations: &str) -> Verdict {
     let mut text = r#"{"version":1,"workload":"watch","model":"watch"}"#.to_owned() + "\n";
     for (process, operation) in operations.split("; ").enumerate() {

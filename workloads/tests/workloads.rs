@@ -1,4 +1,4 @@
-//! The workloads in virtual time: what they ask for, and that their checkers accept a correct store.
+//! Tests the operations that workloads generate, and that their checkers accept a correct store.
 
 use checker::{Budget, History, Key, Op, Phase, Validity, Value, check_all};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ fn imperfect(seed: u64) -> Simulation {
     }
 }
 
-/// A main phase of so many operations, then the finale.
+/// Runs a main phase of `ops` operations, followed by the final reads.
 fn run(workload: &dyn Workload, simulation: Simulation, ops: u64) -> History {
     let mut store = Store::default();
     let mut history = History::default();
@@ -253,8 +253,8 @@ fn unknown_workloads_are_named_with_the_known() {
     );
 }
 
-/// The plan of a seed is part of what a run promises to repeat. If this test fails because a generator
-/// was changed on purpose, the new plan below is right; if a dependency was updated, it is not.
+/// A seed must always give the same plan. If this test fails because a generator was changed on purpose, update the
+/// expected plan. If it fails after a dependency update, that is a regression.
 #[test]
 fn seed_42_gives_the_plan_it_always_gave() {
     let workload = by_name("register+ledger").unwrap();

@@ -15,8 +15,8 @@ pub struct Commitment {
     commit: Index,
     /// The last entry that each server has synced.
     durable: BTreeMap<ServerId, EntryId>,
-    /// The configuration of each running server after its previous step, with its version. That one decides a commit: a
-    /// leader may append the next configuration in the step in which it commits.
+    /// The configuration of each running server after its previous step, with its version. Commits are checked against
+    /// it, because a leader may append the next configuration in the same step in which it commits.
     configurations: BTreeMap<ServerId, (u64, Membership)>,
 }
 
@@ -80,7 +80,7 @@ impl Commitment {
                 .collect();
             if is_quorum(members, &supporters) {
                 return Err(Violation(format!(
-                    "{id} committed {entry}, but {candidate} lacks it and could be elected by {}: its log ends in {}",
+                    "{id} committed {entry}, but {candidate} lacks it and could be elected by {}: its log ends with {}",
                     names(&supporters),
                     last(&candidate)
                 )));

@@ -1,5 +1,6 @@
-//! A global snapshot is a consistent cut (Chandy and Lamport 1985). A message between shards is sent, taken by the receiver
-//! and forgotten by the sender, in this order. No snapshot may contain one of these events without the one before it.
+//! A global snapshot is a consistent cut (Chandy and Lamport 1985). A message between shards is sent, then taken
+//! (applied) by the receiver, and then forgotten (removed from the outbox) by the sender. No snapshot may contain one
+//! of these events without the preceding one.
 //!
 //! Restoring from the archive tests this only for the few snapshots that are restored.
 
@@ -25,7 +26,7 @@ struct Passed {
 }
 
 impl Channel {
-    /// Takes the sender's outbox: its first and last message.
+    /// Checks the sender's outbox, given as the numbers of its first and last message.
     fn check_sender(&mut self, outbox: Option<(u64, u64)>, passed: Passed) -> Result<(), String> {
         let (first, last) = outbox.unwrap_or((u64::MAX, 0));
         for number in first..=last {
@@ -41,7 +42,7 @@ impl Channel {
         }
     }
 
-    /// Takes the last message that the receiver has taken.
+    /// Checks the receiver, given the number of the last message that it has taken.
     fn check_receiver(&mut self, last_taken: u64, passed: Passed) -> Result<(), String> {
         let new = self.sent.range(self.last_taken + 1..);
         for (&number, &snapshot) in new.take_while(|(number, _)| **number <= last_taken) {
@@ -57,12 +58,12 @@ impl Channel {
     }
 }
 
-/// Follows each shard on whichever replica has applied the most.
+/// Tracks each shard through the replica with the highest applied index.
 #[derive(Default)]
 pub struct Cuts {
     /// The highest applied index of each shard, and the newest snapshot that it had passed there.
     applied: BTreeMap<ShardId, (Index, u64)>,
-    /// By sender and receiver.
+    /// The channels, by sender and receiver.
     channels: BTreeMap<(ShardId, ShardId), Channel>,
 }
 

@@ -74,7 +74,8 @@ impl LogMatching {
         }
     }
 
-    /// Returns whether the log that ends in `last` contains `entry`. A log with an unknown history is assumed to.
+    /// Returns whether the log that ends with `last` contains `entry`. If the log's history is unknown, it is assumed
+    /// to.
     pub fn contains(&self, mut last: EntryId, entry: EntryId) -> bool {
         while last.index > entry.index && last.term > entry.term {
             match self.predecessors.get(&last) {

@@ -1,9 +1,9 @@
 //! The safety properties that are checked after every step of a server.
 //!
-//! This file has election safety, leader completeness and state machine safety (Raft, figure 3), and the exclusiveness of
-//! leases. A bug often violates those only after several further faults, so the modules check the properties that they rest
-//! on: [`log_matching`], [`commitment`], [`promises`], [`monotonicity`] and [`reads`]. [`cuts`] concerns all shards
-//! together.
+//! This file checks election safety, leader completeness and state machine safety (Raft, figure 3), and that leases are
+//! exclusive. A bug often violates those only after several more faults, so the submodules check the properties that
+//! they depend on: [`log_matching`], [`commitment`], [`promises`], [`monotonicity`] and [`reads`]. [`cuts`] checks all
+//! shards together.
 
 mod commitment;
 mod cuts;
@@ -32,15 +32,15 @@ use strata::types::{ClusterId, Index, ServerId, Term};
 #[error("{0}")]
 pub struct Violation(pub String);
 
-/// What was seen so far, over all servers and all their lives.
+/// The observations so far, across all servers and restarts.
 #[derive(Default)]
 pub struct Invariants {
     leaders: BTreeMap<Term, ServerId>,
-    /// What each index held when it was first applied anywhere.
+    /// The command at each index, as first applied by any server.
     applied: BTreeMap<Index, Command>,
     /// The term of each index that was committed anywhere.
     committed: BTreeMap<Index, Term>,
-    /// The highest index that each server has committed, in this life.
+    /// The commit index of each server at its last check.
     seen: BTreeMap<ServerId, Index>,
     cluster: Option<ClusterId>,
     logs: LogMatching,
@@ -55,23 +55,23 @@ impl Invariants {
         self.leaders.len() as u64
     }
 
-    /// Notes that a server has started: its volatile state begins anew.
+    /// Records that a server has started, which resets its volatile state.
     pub fn started(&mut self, id: ServerId) {
         self.commitment.started(id);
         self.monotonicity.started(id);
     }
 
-    /// Notes that a server has lost its disk after it was removed from the cluster.
+    /// Records that a server has lost its disk after it was removed from the cluster.
     pub fn wiped(&mut self, id: ServerId) {
         self.promises.release(id);
     }
 
-    /// Notes a message that a server has sent, whether or not it arrives.
+    /// Records a message that a server has sent, whether or not it arrives.
     pub fn sent(&mut self, from: ServerId, to: ServerId, message: &Message) {
         self.promises.record(from, to, message);
     }
 
-    /// Notes a client's request at its arrival.
+    /// Records the arrival of a client's request.
     pub fn requested(&mut self, ticket: Ticket, request: &Request) {
         self.reads.record(ticket, request, self.commitment.commit());
     }
@@ -116,29 +116,29 @@ impl Invariants {
             let leader = *self.leaders.entry(term).or_insert(id);
             if leader != id {
                 return Err(Violation(format!(
-                    "{leader} and {id} both lead term {term}"
+                    "{leader} and {id} are both leaders in term {term}"
                 )));
             }
-            // Leader completeness: it has every entry that was committed in earlier terms.
+            // Leader completeness: the leader has every entry that was committed in earlier terms.
             if let Some((&index, &committed)) =
                 self.committed.range(raft.first_index()..).next_back()
                 && committed < term
                 && raft.term_at(index) != Some(committed)
             {
                 return Err(Violation(format!(
-                    "{id} leads term {term} without entry {index}, committed in {committed}"
+                    "{id} is the leader in term {term} but lacks entry {index}, which was committed in term {committed}"
                 )));
             }
         }
-        // A cluster is given a name once.
+        // The cluster id is assigned only once.
         if let Some(name) = replica.cluster()
             && name != *self.cluster.get_or_insert(name)
         {
             return Err(Violation(format!(
-                "{id} belongs to cluster {name}, others to another"
+                "{id} belongs to cluster {name}, but other servers belong to a different one"
             )));
         }
-        // Log matching, on what is committed: everywhere the same term.
+        // Log matching for committed entries: an index has the same term on every server.
         let from = self.seen.get(&id).copied().unwrap_or(0).min(commit) + 1;
         for index in from.max(raft.first_index())..=commit {
             let Some(found) = raft.term_at(index) else {
@@ -147,7 +147,7 @@ impl Invariants {
             let first = *self.committed.entry(index).or_insert(found);
             if first != found {
                 return Err(Violation(format!(
-                    "{id} committed {index} of term {found}, another server of term {first}"
+                    "{id} committed entry {index} with term {found}, but another server committed it with term {first}"
                 )));
             }
         }
@@ -157,7 +157,7 @@ impl Invariants {
             let first = self.applied.entry(index).or_insert_with(|| command.clone());
             if *first != command {
                 return Err(Violation(format!(
-                    "{id} applied {command:?} at {index}, another server {first:?}"
+                    "{id} applied {command:?} at index {index}, but another server applied {first:?}"
                 )));
             }
         }

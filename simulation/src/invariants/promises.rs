@@ -62,7 +62,7 @@ impl Promises {
         if let Some(&(voted_in, candidate)) = self.votes.get(&id)
             && (term < voted_in || (term == voted_in && vote != Some(candidate)))
         {
-            let vote = vote.map_or("nobody".into(), |vote| vote.to_string());
+            let vote = vote.map_or("no candidate".into(), |vote| vote.to_string());
             return Err(Violation(format!(
                 "{id} voted for {candidate} in term {voted_in}, and now has a vote for {vote} in term {term}"
             )));

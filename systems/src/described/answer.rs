@@ -1,16 +1,16 @@
-//! What a server answered, and the places in it that a description speaks of.
+//! Server responses, and the selectors ([`Place`]) with which a description extracts values from them.
 //!
-//! | place | is |
+//! | selector | selects |
 //! |---|---|
-//! | `status` | the number of an HTTP answer |
-//! | `text` | the whole answer |
-//! | `json`, `json.kvs.0.value` | the answer read as JSON, or a part of it; `*` means each element of a list, `role=leader` the one with that field |
+//! | `status` | the HTTP status code |
+//! | `text` | the whole response body |
+//! | `json`, `json.kvs.0.value` | the body parsed as JSON, or a part of it; `*` means every element of a list, `role=leader` the element with that field |
 //! | `field.role` | the rest of the line that begins with `role:` or `role=` |
-//! | `metric.NAME` | the sum of a metric over its labels, as Prometheus reads it |
-//! | `error` | the first word of an error reply of Redis |
+//! | `metric.NAME` | the sum of a Prometheus metric over its labels |
+//! | `error` | the first word of a Redis error reply |
 //!
-//! A place that is not there has no value. `|unbase64`, `|json` and `|words` read what stands there further;
-//! `|or-zero` takes no value for 0.
+//! A selector that matches nothing yields null. The filters `|unbase64`, `|json` and `|words` decode the selected
+//! value, and `|or-zero` turns null into 0.
 
 use super::template::{Name, Names, Template, look_up};
 use base64::Engine as _;
@@ -23,23 +23,23 @@ use std::str::FromStr;
 use std::sync::OnceLock;
 use wildmatch::WildMatchPattern;
 
-/// Of an answer that is shown in a reason.
+/// Maximum number of characters of a response to quote in an error.
 const SHOWN: usize = 120;
 
 #[derive(Clone, Debug, Default)]
 pub struct ServerAnswer {
     pub status: Option<u16>,
     pub text: String,
-    /// The text of an error reply of Redis.
+    /// The text of a Redis error reply.
     pub error: Option<String>,
-    /// Read once it is asked for; for replies of Redis from the start.
+    /// The body as JSON. Parsed on first use, except for Redis replies, which are converted on arrival.
     json: OnceLock<Option<Value>>,
 }
 
-/// See the module.
+/// A selector that extracts one value from a response, such as `json.kvs.0.value|unbase64`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Place {
-    /// As the description has it.
+    /// The selector as written in the description.
     written: String,
     part: Part,
     readings: Vec<Reading>,
@@ -70,7 +70,7 @@ const READINGS: [(&str, Reading); 4] = [
     ("or-zero", Reading::OrZero),
 ];
 
-/// What has to stand at places of an answer: at each of them one of some texts, or nothing.
+/// Conditions on a response. Each selector must match one of its patterns, where `None` matches a missing value.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Conditions(Vec<(Place, Vec<Option<Template>>)>);
 
@@ -104,7 +104,7 @@ impl ServerAnswer {
         self.json.get_or_init(read).as_ref()
     }
 
-    /// In a few words, for reasons and logs.
+    /// Returns a short summary for error reasons and logs.
     pub fn in_short(&self) -> String {
         let text = self.text.split_whitespace().collect::<Vec<_>>().join(" ");
         let mut shown: String = text.chars().take(SHOWN).collect();
@@ -114,13 +114,13 @@ impl ServerAnswer {
         match (self.status, shown.is_empty()) {
             (Some(status), true) => format!("status {status}"),
             (Some(status), false) => format!("status {status} {shown}"),
-            (None, true) => "nothing".into(),
+            (None, true) => "empty response".into(),
             (None, false) => shown,
         }
     }
 }
 
-/// A value as a condition or a template writes it; nothing for what is not there.
+/// Formats a value the way conditions and templates spell it. Returns `None` for null.
 pub fn plain(value: &Value) -> Option<Cow<'_, str>> {
     match value {
         Value::Null => None,
@@ -130,7 +130,7 @@ pub fn plain(value: &Value) -> Option<Cow<'_, str>> {
 }
 
 impl Place {
-    /// What stands there: null if nothing does; an error if it can't be read as the place says.
+    /// Returns the selected value, or null if there is none. Fails if a filter cannot decode it.
     pub fn read(&self, answer: &ServerAnswer) -> Result<Value, String> {
         let found = match &self.part {
             Part::Status => answer.status.map_or(Value::Null, Value::from),
@@ -146,12 +146,12 @@ impl Place {
         readings.try_fold(found, |value, reading| reading.of(value))
     }
 
-    /// The same as a text.
+    /// Returns the selected value as a string.
     pub fn text(&self, answer: &ServerAnswer) -> Option<String> {
         plain(&self.read(answer).ok()?).map(Cow::into_owned)
     }
 
-    /// The same as a whole number.
+    /// Returns the selected value as an integer.
     pub fn number(&self, answer: &ServerAnswer) -> Option<u64> {
         let value = self.read(answer).ok()?;
         value
@@ -176,7 +176,7 @@ impl Reading {
                 let bytes = STANDARD.decode(text.as_bytes());
                 let text = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
                 text.map(Value::String)
-                    .ok_or_else(|| format!("{value} is not the base64 of a text"))
+                    .ok_or_else(|| format!("{value} is not base64-encoded UTF-8"))
             }
             Reading::Json => {
                 serde_json::from_str(&text).map_err(|error| format!("{value} is not JSON: {error}"))
@@ -249,7 +249,7 @@ impl FromStr for Place {
                 Some(("metric", name)) => Part::Metric(name.to_owned()),
                 _ => {
                     return Err(format!(
-                        "`{text}` is no place in an answer; there are status, text, error, json.PATH, field.NAME and \
+                        "`{text}` is not a response selector; use status, text, error, json.PATH, field.NAME or \
                          metric.NAME"
                     ));
                 }
@@ -275,12 +275,12 @@ impl Conditions {
             .flat_map(|(_, wanted)| wanted.iter().flatten())
     }
 
-    /// Whether all hold. A wanted text may name places of the same answer.
+    /// Returns whether all conditions hold. A pattern may use selectors on the same response as placeholders.
     pub fn hold(&self, answer: &ServerAnswer, names: &dyn Names) -> bool {
         self.first_unmet(answer, names).is_none()
     }
 
-    /// The first that does not hold, in words.
+    /// Describes the first condition that does not hold.
     pub fn unmet(&self, answer: &ServerAnswer, names: &dyn Names) -> Option<String> {
         let (place, wanted) = self.first_unmet(answer, names)?;
         let names = with_answer(answer, names);
@@ -316,13 +316,13 @@ impl Conditions {
     }
 }
 
-/// Whether a text is the wanted one, in which `*` stands for anything.
+/// Returns whether `found` matches the pattern `wanted`, in which `*` is a wildcard.
 fn matches(wanted: &str, found: &str) -> bool {
-    // There is no wildcard for a single character: U+FFFF is none.
+    // The single-character wildcard is disabled by setting it to the noncharacter U+FFFF.
     WildMatchPattern::<'*', '\u{ffff}'>::new(wanted).matches(found)
 }
 
-/// What other names stand for, and places of an answer.
+/// Resolves placeholders with `names`, and otherwise as selectors on the response.
 fn with_answer(answer: &ServerAnswer, names: &dyn Names) -> impl Names {
     move |name: &Name| {
         names
@@ -346,7 +346,7 @@ impl<'de> Deserialize<'de> for Conditions {
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str(
-                    "places of an answer with what has to stand there, such as {status: 200}",
+                    "a map from response selectors to expected values, such as {status: 200}",
                 )
             }
 
@@ -363,7 +363,7 @@ impl<'de> Deserialize<'de> for Conditions {
     }
 }
 
-/// One text or several; null stands for nothing at all.
+/// One pattern or a list of them. Null matches a missing value.
 struct Wanted(Vec<Option<Template>>);
 
 impl<'de> Deserialize<'de> for Wanted {

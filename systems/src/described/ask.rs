@@ -1,4 +1,4 @@
-//! One request to a server, as a description writes it, and what its answer means.
+//! A request as written in a description: how to send it, and how to interpret the response.
 
 use super::answer::{Conditions, Place, ServerAnswer};
 use super::body::Body;
@@ -15,14 +15,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Of an answer over plain TCP.
+/// Maximum size of a response over plain TCP.
 const MOST_TEXT: u64 = 1 << 20;
 
-/// See the module. Exactly one of `get`, `post`, `put`, `delete`, `redis`, `tcp`, `command` and `client` is there.
+/// A request to a server. Exactly one of `get`, `post`, `put`, `delete`, `redis`, `tcp`, `command` and `client` must be
+/// set.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Ask {
-    /// Of this server; the description's own where there is none.
+    /// The server port to connect to. Defaults to the description's `port`.
     pub port: Option<u16>,
     pub get: Option<Template>,
     pub post: Option<Template>,
@@ -30,36 +31,36 @@ pub struct Ask {
     pub delete: Option<Template>,
     pub headers: BTreeMap<String, Template>,
     pub body: Option<Body>,
-    /// A command and its arguments.
+    /// A Redis command and its arguments.
     pub redis: Vec<Template>,
-    /// A text that is sent; the answer is what comes until the server closes the connection.
+    /// Text to send over TCP. The response is everything received until the server closes the connection.
     pub tcp: Option<Template>,
-    /// Runs on the node; it is done if it ends with 0.
+    /// A command to run on the node. It succeeds if it exits with code 0.
     pub command: Vec<Template>,
-    /// For the client program: its `f`, then the texts of its `value`.
+    /// A call to the client program: its `f`, followed by the strings of its `value`.
     pub client: Vec<Template>,
-    /// Names for parts that are needed more than once.
+    /// Local placeholders for parts that are used more than once.
     #[serde(rename = "let")]
     pub names: BTreeMap<String, Template>,
-    /// When it was done. Nothing: an HTTP status from 200 to 299, or no error.
+    /// The conditions for success. If empty, success is an HTTP status from 200 to 299, or the absence of an error.
     pub ok: Conditions,
-    /// When it certainly was not, and never will be.
+    /// The conditions under which the request definitely did not take effect, and never will.
     pub fail: Several<Conditions>,
-    /// What was read.
+    /// Selects the value that was read.
     pub value: Option<Place>,
-    /// What a watch got.
+    /// How to extract the events of a watch.
     pub events: Option<Events>,
-    /// When this server is the leader.
+    /// The conditions under which this server is the leader.
     pub leads: Option<Conditions>,
-    /// What the server says of itself, by the names of [`Told`](super::status::Told).
+    /// A selector for each [status field](super::status::Told) that the response reports.
     pub tells: BTreeMap<super::status::Told, Place>,
 }
 
-/// One, or a list of them.
+/// A single item or a list of items.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Several<T>(pub Vec<T>);
 
-/// Connections of one client to one server; the one that speaks Redis' protocol is made when it is needed.
+/// One client's connections to one server. The Redis connection is opened on first use.
 pub struct Connections {
     http: reqwest::Client,
     redis: Option<redis::Connection>,
@@ -70,7 +71,7 @@ enum Method<'a> {
     Http(reqwest::Method, &'a Template),
     Redis,
     Tcp(&'a Template),
-    /// A command, or words for the client program: see `Described::send`.
+    /// A command, or a call to the client program. See `Described::send`.
     Words(&'a [Template]),
 }
 
@@ -97,7 +98,7 @@ impl Ask {
             .collect()
     }
 
-    /// The names that it gives to its own parts, before all others.
+    /// Returns a resolver in which the request's `let` placeholders shadow `names`.
     fn scope(&self, names: &dyn Names) -> Result<impl Names, String> {
         let mut own = BTreeMap::new();
         for (name, template) in &self.names {
@@ -106,21 +107,21 @@ impl Ask {
         Ok(move |name: &Name| own.get(&name.name).cloned().or_else(|| names.owned(name)))
     }
 
-    /// Checks that it can be sent, and every name in it.
+    /// Checks that the request is well-formed and that all its placeholders are known.
     pub fn check(&self, known: Check<'_>) -> Result<(), String> {
         match self.methods().as_slice() {
             [Method::Http(..)] => {}
             [_] if self.body.is_some() || !self.headers.is_empty() => {
-                return Err("only requests over HTTP have a body or headers".into());
+                return Err("only HTTP requests can have a body or headers".into());
             }
             [_] => {}
-            [] => return Err("it says no request: one of get, post, put, delete, redis, tcp, command, client".into()),
-            _ => return Err("it says more than one request; one of get, post, put, delete, redis, tcp, command, client is allowed".into()),
+            [] => return Err("no request is given; use one of get, post, put, delete, redis, tcp, command, client".into()),
+            _ => return Err("more than one request is given; use only one of get, post, put, delete, redis, tcp, command, client".into()),
         }
         let reads = !self.ok.is_empty() || !self.fail.0.is_empty() || self.value.is_some();
         if !self.command.is_empty() && (reads || !self.names.is_empty()) {
             return Err(
-                "a command is done if it ends with 0; it has no `ok`, `fail`, `value` or `let`"
+                "a command succeeds if it exits with code 0, so it cannot have `ok`, `fail`, `value` or `let`"
                     .into(),
             );
         }
@@ -146,7 +147,7 @@ impl Ask {
         }
     }
 
-    /// The request as a command of a shell.
+    /// Formats the request as a shell command.
     pub(super) fn command(
         &self,
         host: &str,
@@ -189,7 +190,7 @@ impl Ask {
         ))
     }
 
-    /// The request in a line, for people.
+    /// Formats the request as one human-readable line.
     pub fn shown(&self, names: &dyn Names) -> Result<String, String> {
         let scope = self.scope(names)?;
         Ok(match self.methods().first() {
@@ -203,7 +204,7 @@ impl Ask {
         })
     }
 
-    /// The request, if it is one over HTTP.
+    /// Builds the HTTP request, or returns `None` if another protocol is used.
     pub(super) fn http(
         &self,
         connections: &Connections,
@@ -226,7 +227,7 @@ impl Ask {
         Ok(Some(request))
     }
 
-    /// Sends the request to a server. An answer is whatever came, errors that the server reports included.
+    /// Sends the request to a server. An error that the server reports is returned as a response, not as a failure.
     pub async fn send(
         &self,
         connections: &mut Connections,
@@ -253,12 +254,12 @@ impl Ask {
         }
     }
 
-    /// What the client program is asked.
+    /// Returns the arguments of a call to the client program.
     pub(super) fn client_words(&self, names: &dyn Names) -> Result<Vec<String>, String> {
         fill_all(&self.client, &self.scope(names)?)
     }
 
-    /// Whether the answer says that it was done.
+    /// Returns whether the response reports success.
     pub fn done(&self, answer: &ServerAnswer, names: &dyn Names) -> bool {
         match self.ok.is_empty() {
             true => {
@@ -276,7 +277,7 @@ fn unsent(error: String) -> Failure {
     Failure::definite(format!("unsupported: {error}"))
 }
 
-/// Sends a text and takes what comes until the server closes the connection.
+/// Sends `text` and reads until the server closes the connection.
 async fn exchange(
     server: SocketAddr,
     text: &str,
@@ -293,12 +294,12 @@ async fn exchange(
 }
 
 impl Connections {
-    /// Of a client that asks time and again.
+    /// Creates connections that stay open between requests.
     pub fn kept() -> crate::Result<Self> {
         Ok(Self::through(crate::request::http(1)?))
     }
 
-    /// New ones, as this HTTP client makes them.
+    /// Creates connections that use the given HTTP client.
     pub fn through(http: reqwest::Client) -> Self {
         Self {
             http,
@@ -322,7 +323,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Several<T> {
             type Value = Vec<T>;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("one, or a list")
+                f.write_str("a map or a list of maps")
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Vec<T>, A::Error> {

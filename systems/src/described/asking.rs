@@ -1,4 +1,4 @@
-//! Requests that are no operations: whether servers are ready, how they are, and that the leader hand over.
+//! Control requests to a described system: readiness checks, status polls, leadership transfers and membership changes.
 
 use super::answer::ServerAnswer;
 use super::ask::{Ask, Connections};
@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Environment, NodeId};
 
-/// One request while waiting for a cluster.
+/// Timeout of one request while waiting for a cluster.
 const ASK_LIMIT: Duration = Duration::from_millis(500);
 
 impl Described {
-    /// Sends a request that is no operation, on a connection of its own. A slow store gets more time than `limit`.
+    /// Sends a control request on a new connection. A store that declares `late-after` may get a longer timeout.
     pub(super) async fn send(
         &self,
         ask: &Ask,
@@ -46,7 +46,7 @@ impl Described {
         sent.map_err(|failure| failure.reason().to_string())
     }
 
-    /// The same; an answer that does not say that it was done is an error.
+    /// Like [`Self::send`], but a response that does not report success is an error.
     pub(super) async fn ask(
         &self,
         ask: &Ask,
@@ -57,7 +57,7 @@ impl Described {
         let why = match self.send(ask, names, names, limit).await {
             Ok(answer) if ask.done(&answer, names) => return Ok(answer),
             Ok(answer) => match ask.ok.unmet(&answer, names) {
-                Some(unmet) => format!("{unmet}, in the answer {}", answer.in_short()),
+                Some(unmet) => format!("{unmet}, in the response {}", answer.in_short()),
                 None => answer.in_short(),
             },
             Err(why) if !ask.command.is_empty() => return Err(why),
@@ -72,7 +72,8 @@ impl Described {
         // Read first: a response of the previous process must not get the uptime of the next one.
         let started = self.deployment.state.lock().started.get(id).copied();
         for (i, ask) in self.description.server.status.0.iter().enumerate() {
-            // Only the first answer is needed anew each time: counters take servers more work than they are worth.
+            // Only the first request is sent on every poll. The others fetch counters, which are expensive for the
+            // server, so they are cached.
             let answer = match names.recent(i).filter(|_| i > 0) {
                 Some(answer) => answer,
                 None => names.keep(i, self.ask(ask, &names, limit).await?),
@@ -81,13 +82,13 @@ impl Described {
         }
         if self.description.server.status.0.is_empty() {
             let server = match names.node().addr() {
-                // Clients go through a proxy there, which accepts connections whether a server does or not.
+                // On loopback, clients go through a proxy, which accepts connections even if the server is down.
                 own if own.is_loopback() => (own, self.description.port).into(),
                 _ => names.server(None),
             };
             connect(server, limit)
                 .await
-                .map_err(|_| format!("no connection to {server}"))?;
+                .map_err(|_| format!("cannot connect to {server}"))?;
         }
         // The uptime is how readers of the counters notice that a restart has reset them.
         if let (0, Some(started)) = (words.status.uptime_ms, started) {
@@ -115,7 +116,7 @@ impl Described {
         Ok(())
     }
 
-    /// Returns the server that reports to be the leader in the highest term. This also learns the ids of the servers.
+    /// Returns the server that claims leadership in the highest term. As a side effect, records the ids of the servers.
     pub(super) async fn leader(&self, env: &dyn Environment) -> Option<NodeId> {
         let leading = env.nodes().iter().map(|node| async move {
             let words = self.words(node.id(), ASK_LIMIT).await.ok()?;
@@ -126,7 +127,7 @@ impl Described {
         leading.max_by_key(|(term, _)| *term).map(|(_, node)| node)
     }
 
-    /// What keeps the cluster from serving; nothing when every server is ready.
+    /// Returns why the cluster is not serving, or `None` if every server is ready.
     pub(super) async fn why_not_ready(&self, env: &dyn Environment) -> Option<String> {
         let present = self.deployment.present(env);
         let ids = || present.iter();
@@ -192,15 +193,15 @@ impl Admin for Described {
 
     async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
         let Some(ask) = &self.description.server.transfer else {
-            return Err(self.can_t("hand over"));
+            return Err(self.can_t("transfer leadership"));
         };
         let env = self.deployment.env()?;
         let leader = self.leader(env.as_ref()).await;
-        let leader = leader.ok_or_else(|| Error::Failed("no server leads".into()))?;
+        let leader = leader.ok_or_else(|| Error::Failed("there is no leader".into()))?;
         let mut ids = env.nodes().iter().map(|node| node.id());
         let heir = to.or(ids.find(|id| **id != leader)).cloned();
         let names = self.deployment.on(&leader)?.with_target(heir);
-        let said = |why: String| format!("{leader} does not hand over: {why}");
+        let said = |why: String| format!("{leader} did not transfer leadership: {why}");
         match self.send(ask, &names, &names, limit).await {
             Ok(answer) if ask.done(&answer, &names) => Ok(None),
             Ok(answer) if ask.fail.0.iter().any(|fail| fail.hold(&answer, &names)) => {

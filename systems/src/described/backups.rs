@@ -1,8 +1,8 @@
 //! The section `backup` of a description: how backups are taken, and how a cluster is restored from them.
 //!
-//! A backup is a directory on the node that took it, beside the data and never under a fault. A restore gets a private copy in
-//! which the increments are laid over their full backup (`files`). `catalog` remembers the backups, and keeps clients away from
-//! a cluster that is being restored.
+//! A backup is a directory on the node that took it, next to the data directory and unaffected by disk faults. A
+//! restore works on a private copy in which the incremental backups are overlaid on their full backup (`files`).
+//! `catalog` tracks the backups, and keeps clients away from a cluster that is being restored.
 
 mod catalog;
 mod files;
@@ -46,7 +46,7 @@ pub(crate) struct Section {
     /// Programs that must be installed, besides those that the commands begin with.
     #[serde(default)]
     needs: Vec<String>,
-    /// The Debian package that has them.
+    /// The Debian package that provides them.
     package: Option<String>,
     timeout: Option<Within>,
 }
@@ -85,12 +85,12 @@ impl Section {
                 FULL_EVERY_SETTING,
                 "4",
                 Ok((1, 1_000_000)),
-                "one in so many backups is a full one",
+                "every Nth backup is a full one",
             );
         }
     }
 
-    /// Returns the path of a wrong field, and the problem.
+    /// Validates the section. An error holds the path of the invalid field and the problem.
     pub fn check(
         &self,
         settings: &BTreeMap<String, Setting>,
@@ -141,7 +141,7 @@ impl Described {
         let is_due =
             |base: &Backup| base.bases.len() as u64 + 1 < self.number_setting(FULL_EVERY_SETTING);
         if let Some(base) = self.catalog.next_base().filter(is_due) {
-            // An increment fits only the backups of the same server.
+            // An incremental backup must be taken on the same servers as its base.
             let mut same = servers.clone();
             same.retain(|server| base.nodes.contains(server.node().id()));
             if same.len() == base.nodes.len()
@@ -163,7 +163,7 @@ impl Described {
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        Err(first_error.unwrap_or_else(|| Error::Failed("no server runs".into())))
+        Err(first_error.unwrap_or_else(|| Error::Failed("no server is running".into())))
     }
 
     async fn take_on(
@@ -208,7 +208,7 @@ impl Described {
         })
     }
 
-    /// Returns a node with `{backup}` as its copy of this backup.
+    /// Copies the backup to `node`, and returns the node with `{backup}` set to that copy.
     async fn with_copy(&self, mut node: OnNode, backup: &Backup) -> Result<OnNode> {
         let own = backup
             .nodes
@@ -338,7 +338,7 @@ impl Backups for Described {
             self.formed.store(false, Ordering::Relaxed);
             self.ready(timeout).await?;
             let server = self.running_servers(None).await?.into_iter().next();
-            let server = server.ok_or_else(|| Error::Failed("no server runs".into()))?;
+            let server = server.ok_or_else(|| Error::Failed("no server is running".into()))?;
             let server = self.with_copy(server, backup).await?;
             self.perform(server, "backup.load", steps, timeout).await?;
         }

@@ -1,4 +1,4 @@
-//! The body of an HTTP request: a text, or a structure that is sent as JSON.
+//! The body of an HTTP request: plain text, or a structure that is sent as JSON.
 
 use super::template::{Check, Names, Template};
 use serde::{Deserialize, Deserializer, de};
@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
-    /// As it stands in the description: a number, true, false or null.
+    /// A literal from the description: a number, a boolean or null.
     Plain(Value),
     Text(Template),
     List(Vec<Body>),
@@ -26,7 +26,7 @@ impl Body {
         }
     }
 
-    /// The text to send, and its content type.
+    /// Returns the text to send and its content type.
     pub fn fill(&self, names: &dyn Names) -> Result<(String, &'static str), String> {
         Ok(match self {
             Body::Text(text) => (text.fill(names)?, "text/plain; charset=utf-8"),

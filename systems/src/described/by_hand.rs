@@ -1,4 +1,4 @@
-//! Operations as commands of the store's own client, for people who don't have the harness.
+//! Formats operations as commands for the store's own client, so that they can be repeated without the harness.
 
 use super::description::{Description, Settings};
 use super::operations;
@@ -17,7 +17,8 @@ pub struct Sent<'a> {
 }
 
 impl Sent<'_> {
-    /// What the description says under `by-hand`, else its request for `curl` or `redis-cli`. The node's name is the host.
+    /// Returns the command given under `by-hand`, or else the request as a `curl` or `redis-cli` command. The node's
+    /// name is used as the host.
     pub fn command(&self) -> Option<String> {
         let (name, store) = (operations::name(self.op)?, self.description);
         match store.by_hand.get(name) {

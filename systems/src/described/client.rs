@@ -1,7 +1,7 @@
-//! A client that performs each operation by one request, as the description says.
+//! A client that performs each operation with the single request that the description defines for it.
 //!
-//! An answer is held against the operation's `ok`, then its `fail`, then the `fail` of all operations. What matches none
-//! tells nothing of what was done.
+//! A response is matched against the operation's `ok`, then its `fail`, then the top-level `fail`. If nothing matches,
+//! the outcome is indefinite.
 
 use super::answer::ServerAnswer;
 use super::ask::{Ask, Connections};
@@ -23,7 +23,7 @@ pub struct RequestClient {
     connections: Connections,
 }
 
-/// Whether there is a request for the operation, or a program that knows it.
+/// Returns whether the description has a request for the operation, or a program that supports it.
 pub fn supports(description: &Description, op: &Op) -> bool {
     if let Some(client) = &description.client {
         return client.operations.iter().any(|name| name == op.name());
@@ -32,12 +32,12 @@ pub fn supports(description: &Description, op: &Op) -> bool {
         return maelstrom.workload.request(op).is_some();
     }
     let ask = operations::name(op).and_then(|name| description.operations.get(name));
-    // A request can't write nil, unless the description has one that needs no value.
+    // A request cannot write nil unless it does not use the value.
     let names = names_of(op, &|_: &Name| Some("0".into()), Duration::ZERO);
     ask.is_some_and(|ask| ask.shown(&names).is_ok())
 }
 
-/// The same for a read of a server's own copy.
+/// Returns whether the description supports this read against a server's local replica.
 pub fn supports_own(description: &Description, read: &Op) -> bool {
     match &description.client {
         Some(client) => client.own.iter().any(|name| name == read.name()),
@@ -54,7 +54,7 @@ impl RequestClient {
         })
     }
 
-    /// What came back for an operation, and what that means.
+    /// Performs an operation, and returns its outcome and the response, if any.
     async fn perform(
         &mut self,
         requests: &BTreeMap<String, Ask>,
@@ -122,14 +122,14 @@ impl Client for RequestClient {
     }
 
     fn disconnect(&mut self) {
-        // Building a client can't fail where the first one was built; should it, the old connection is kept.
+        // Building a client should not fail after it has succeeded once. If it does, the old connection is kept.
         if let Ok(fresh) = Connections::kept() {
             self.connections = fresh;
         }
     }
 }
 
-/// What names stand for in the request for an operation.
+/// Resolves the placeholders in the request for an operation.
 fn names_of(op: &Op, node: &dyn Names, deadline: Duration) -> impl Names {
     move |name: &Name| match name.name.as_str() {
         "deadline_ms" => Some(deadline.as_millis().to_string()),

@@ -30,7 +30,7 @@ impl OnNode {
             .await
     }
 
-    /// Runs a command with the programs of the node's machine. An error calls it `shown`.
+    /// Runs a command with the programs of the node's machine, outside any container. Errors refer to it as `shown`.
     pub(super) async fn run_outside(&self, words: &[String], shown: &str) -> Result<()> {
         let declared = self.deployment.description.server.answers_within;
         let timeout = declared.map_or(PREPARE_TIMEOUT, |within| within.0.max(PREPARE_TIMEOUT));
@@ -51,7 +51,8 @@ impl OnNode {
         let (node, id) = (&self.node, self.node.id());
         let log = node.dir().join(output);
         let code = log.with_extension("code");
-        // Nodes do not report exit codes, so a shell writes it to a file. That stays empty if the shell is killed.
+        // Nodes do not report exit codes, so a shell writes the code to a file. The file stays empty if the shell is
+        // killed.
         node.write(&code, b"").await?;
         let logged_before = node.bytes(&log).await.unwrap_or(0);
         let script = r#"code=$0; "$@"; echo $? > "$code""#;
@@ -84,7 +85,7 @@ impl OnNode {
         let logged = node.bytes(&log).await?.saturating_sub(logged_before);
         let output = node.read(&log, None, logged.min(last_words::BYTES)).await?;
         Err(StepError::refused(format!(
-            "{id}: `{shown}` ended with {code}; its log {} ends:\n{}",
+            "{id}: `{shown}` exited with code {code}; its log {} ends:\n{}",
             log.display(),
             last_words::of(&String::from_utf8_lossy(&output))
         )))

@@ -1,4 +1,4 @@
-//! A described system on the nodes of one environment, and what is known of its servers so far.
+//! The state of a described system on the nodes of one environment.
 
 use super::answer::ServerAnswer;
 use super::description::Description;
@@ -13,13 +13,13 @@ use std::sync::Arc;
 use std::time::Instant;
 use testbed::{Environment, NodeId};
 
-/// See the module. Cheap to clone.
+/// A shared handle to a description, its installation and the state of its cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Deployment {
     pub(super) description: &'static Description,
     pub(super) installation: Arc<Installation>,
     pub(super) nodes: Arc<nodes::Section>,
-    /// Of servers that are started from now on.
+    /// The settings for servers that are started from now on.
     pub(super) settings: Arc<Mutex<BTreeMap<String, String>>>,
     pub(super) state: Arc<Mutex<State>>,
 }
@@ -27,20 +27,20 @@ pub struct Deployment {
 #[derive(Default)]
 pub(super) struct State {
     env: Option<Arc<dyn Environment>>,
-    /// Tells this cluster from all others.
+    /// Unique id of this cluster: the value of `{run}`.
     pub(super) run: String,
     pub(super) prepared: BTreeSet<NodeId>,
-    /// Those whose data was removed: they join a cluster that exists.
+    /// Nodes whose data has been removed. Their servers join the existing cluster.
     pub(super) wiped: BTreeSet<NodeId>,
     /// The node that the cluster has formed without, until it joins.
     pub(super) absent: Option<NodeId>,
     /// When each node's server was last started.
     pub(super) started: BTreeMap<NodeId, Instant>,
-    /// The server that said last that it leads.
+    /// The server that most recently claimed leadership.
     leads: Option<NodeId>,
-    /// By what servers call each other.
+    /// Maps the ids that servers use for each other to nodes.
     pub(super) names: BTreeMap<String, NodeId>,
-    /// What servers said of themselves a short while ago, by the place of the question.
+    /// Cached status responses, by node and by index of the request in `server.status`.
     pub(super) answers: BTreeMap<(NodeId, usize), (Instant, Arc<ServerAnswer>)>,
 }
 
@@ -55,7 +55,7 @@ impl Deployment {
         }
     }
 
-    /// A new cluster on these nodes.
+    /// Resets the state for a new cluster on the nodes of `env`.
     pub async fn begin(&self, env: Arc<dyn Environment>) -> Result<()> {
         if let Some(count) = self
             .nodes
@@ -86,7 +86,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// That of all nodes, or of each where they differ.
+    /// Returns the version that all nodes run, or a list by node if they differ.
     async fn versions(&self, env: &dyn Environment) -> Option<String> {
         let asked = env
             .nodes()
@@ -129,14 +129,14 @@ impl Deployment {
         })
     }
 
-    /// Returns the nodes that the servers are to know of.
+    /// Returns the nodes that the servers should be configured with: all except one that joins late.
     pub fn present(&self, env: &dyn Environment) -> Vec<NodeId> {
         let state = self.state.lock();
         let all = env.nodes().iter().map(|node| node.id().clone());
         all.filter(|id| state.absent.as_ref() != Some(id)).collect()
     }
 
-    /// Forgets the servers, whose successors will form a new cluster.
+    /// Forgets the current servers. The next ones to start form a new cluster.
     pub fn forget_cluster(&self) {
         let mut state = self.state.lock();
         state.wiped.clear();
@@ -144,7 +144,7 @@ impl Deployment {
         (state.leads, state.absent) = (None, None);
     }
 
-    /// A server's status with servers called by the names of their nodes.
+    /// Converts a reported status, replacing server ids with node names.
     pub fn translate(&self, id: &NodeId, words: Words) -> ServerStatus {
         let Words {
             mut status,
@@ -166,7 +166,7 @@ impl Deployment {
         status.leader = match status.role.as_str() {
             "leader" => Some(id.to_string()),
             _ if tells => status.leader.map(node_of),
-            // Its followers are taken to follow whoever leads.
+            // The store does not report its leader, so assume that followers follow the last known one.
             _ => state.leads.as_ref().map(NodeId::to_string),
         };
         if status.role == "leader" {

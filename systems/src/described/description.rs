@@ -1,6 +1,6 @@
-//! The file that describes a system: how its servers are run, and how they are spoken to.
+//! The YAML file that describes a system: how to run its servers, and how to send requests to them.
 //!
-//! Everything is checked when the file is read (`checks`): an error names line, field and what is allowed there.
+//! The file is validated when it is read (`checks`). An error names the line, the field and the allowed values.
 
 mod checks;
 mod extensions;
@@ -27,24 +27,24 @@ use text::yaml::Document;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Description {
-    /// Its name.
+    /// The name of the system.
     pub system: String,
     #[serde(default)]
     pub about: String,
-    /// Versions that the description was tried with.
+    /// The versions that the description was tested with.
     pub written_for: Option<String>,
-    /// The package of Debian that brings its programs.
+    /// The Debian package that provides the store's programs.
     pub package: Option<String>,
-    /// The container image that its programs run in: an archive, an OCI layout or a name.
+    /// The container image to run the programs in: an archive, an OCI layout or a registry name.
     pub image: Option<String>,
-    /// A folder in its place.
+    /// A directory to use as the root file system instead of an image.
     pub root: Option<String>,
-    /// Where its servers listen for clients.
+    /// The port on which servers listen for clients.
     #[serde(default)]
     pub port: u16,
     #[serde(default)]
     pub settings: BTreeMap<String, Setting>,
-    /// Fields of a spec, for tests that name no spec file.
+    /// Default spec fields, for tests that are run without a spec file.
     #[serde(default)]
     pub defaults: serde_json::Map<String, serde_json::Value>,
     #[serde(default)]
@@ -54,23 +54,23 @@ pub struct Description {
     pub maelstrom: Option<Maelstrom>,
     #[serde(default)]
     pub operations: BTreeMap<String, Ask>,
-    /// Reads that a server answers from its own copy of the data, by which replicas are compared.
+    /// Reads that a server answers from its local replica. They are used to compare replicas.
     #[serde(default)]
     pub own: BTreeMap<String, Ask>,
     pub client: Option<ClientProgram>,
-    /// How operations look in the store's own client.
+    /// The equivalent of each operation as a command for the store's own client.
     #[serde(default)]
     pub by_hand: BTreeMap<String, Template>,
-    /// For all operations: when an answer says that certainly nothing was done.
+    /// Conditions under which any operation definitely did not take effect.
     #[serde(default)]
     pub fail: Several<Conditions>,
-    /// Where the file is; paths in it begin there.
+    /// The directory that contains the file. Relative paths are resolved against it.
     #[serde(skip)]
     pub folder: PathBuf,
-    /// The file itself: what it says is part of what was tested.
+    /// The text of the file, which is part of what was tested.
     #[serde(skip)]
     pub text: String,
-    /// Files that come with a shipped description: the client program runs in a folder that has them.
+    /// Files embedded with a built-in description. They are written to the client program's working directory.
     #[serde(skip)]
     pub files: &'static [(&'static str, &'static str)],
 }
@@ -78,47 +78,48 @@ pub struct Description {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Server {
-    /// Folders with programs beside those of `PATH`; a `*` stands for the last one of that form, the newest version.
+    /// Directories to search for programs in addition to `PATH`. A `*` expands to the highest version number.
     pub paths: Vec<String>,
-    /// Prints its version on the first line.
+    /// A command that prints the store's version on its first line.
     pub version: Vec<Template>,
-    /// The store itself, where its program is Java: the first of these that is there.
+    /// Candidate paths of the store's JAR file, if it runs on Java. The first one that exists is used.
     pub jar: Vec<Template>,
-    /// Below the node's folder; written before the first start only, as some servers change them.
+    /// Files to create in the node's directory. They are written only before the first start, because some servers
+    /// modify them.
     pub files: BTreeMap<String, Template>,
-    /// Commands on each node before its first start.
+    /// Commands to run on each node before its first start.
     pub prepare: Vec<Vec<Template>>,
     pub start: Vec<Template>,
-    /// In the place of the image's.
+    /// Overrides the image's entry point.
     pub entrypoint: Option<Vec<Template>>,
-    /// By their paths in the image: files and folders of the node, or of the description.
+    /// Maps paths in the image to files or directories of the node or of the description.
     pub mounts: BTreeMap<String, Template>,
-    /// What a node must have that no command names: programs, and files or folders.
+    /// Programs, files and directories that a node needs but that no command mentions.
     pub needs: Vec<String>,
     pub environment: BTreeMap<String, Template>,
-    /// Further programs on each node, killed and paused with the server.
+    /// Additional programs on each node, which are killed and paused together with the server.
     pub helpers: BTreeMap<String, Vec<Template>>,
-    /// Texts made of all servers.
+    /// Placeholders that expand to a list with one item per server.
     pub lists: BTreeMap<String, List>,
-    /// Texts that differ between the first server and the others.
+    /// Placeholders that expand differently on the first server and on the others.
     pub texts: BTreeMap<String, ByPlace>,
     pub addresses: Addresses,
     pub user: User,
-    /// Asked of the first server until it is done, when all run.
+    /// The request that forms the cluster. Once all servers run, it is sent to the first one until it succeeds.
     pub form: Option<Ask>,
-    /// Asked of each server until all are done.
+    /// Readiness checks, sent to each server until all of them succeed.
     pub ready: Several<Ask>,
     pub status: Several<Ask>,
-    /// Numbers whose sum is how many entries a server keeps behind the last that it applied; for systems that don't
-    /// tell their first log index.
+    /// Numbers that add up to the count of log entries that a server retains before the last applied one. Used for
+    /// systems that do not report their first log index.
     pub keeps_entries: Vec<Template>,
-    /// How many it keeps instead, from a version on.
+    /// Overrides `keeps-entries` for the given version and later ones.
     pub keeps_entries_since: BTreeMap<String, u64>,
-    /// From its start to its first answer, at the most.
+    /// Maximum time from a server's start to its first response.
     pub answers_within: Option<Within>,
-    /// A slower answer counts as an outage.
+    /// A response that is slower than this counts as an outage.
     pub late_after: Option<Within>,
-    /// Tells the leader to hand over.
+    /// The request that makes the leader transfer its leadership.
     pub transfer: Option<Ask>,
 }
 
@@ -128,13 +129,13 @@ impl Server {
         asks.any(|ask| ask.tells.contains_key(&told))
     }
 
-    /// Its files, variables and texts.
+    /// Returns the templates of `files`, `environment` and `texts`.
     pub(super) fn texts_on_node(&self) -> impl Iterator<Item = &Template> {
         let own = self.files.values().chain(self.environment.values());
         own.chain(self.texts.values().flat_map(|by| [&by.first, &by.others]))
     }
 
-    /// What `keeps-entries-since` says of a server that prints this line as its version.
+    /// Returns the `keeps-entries-since` entry that applies to a server that prints this version line.
     pub(super) fn kept_by(&self, version: &str) -> Option<u64> {
         let numbers = |word: &str| -> Vec<u64> {
             word.split('.')
@@ -153,7 +154,7 @@ impl Server {
     }
 }
 
-/// A time with its unit.
+/// A duration that is parsed from a number and a unit, such as `30s`.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Within(pub Duration);
@@ -164,7 +165,7 @@ impl TryFrom<String> for Within {
     fn try_from(text: String) -> std::result::Result<Self, String> {
         let time = text::units::duration(&text);
         time.map(Self)
-            .ok_or_else(|| format!("{text:?} is no time, such as 30s"))
+            .ok_or_else(|| format!("{text:?} is not a duration, such as 30s"))
     }
 }
 
@@ -193,24 +194,24 @@ pub enum Of {
     Others,
 }
 
-/// As whom a server runs.
+/// The user that a server runs as.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum User {
     #[default]
     Any,
-    /// It refuses to run as root.
+    /// An unprivileged user, for servers that refuse to run as root.
     Ordinary,
 }
 
-/// How servers know each other.
+/// How servers address each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Addresses {
-    /// A server has one address for all.
+    /// All peers reach a server at the same address.
     #[default]
     Shared,
-    /// Each server may reach another at an address of its own, so that links can be cut by proxies.
+    /// Each peer may reach a server at a different address, so that proxies can cut individual links.
     Own,
 }
 
@@ -222,19 +223,19 @@ pub struct Maelstrom {
     pub workload: Workload,
 }
 
-/// A client in any language: requests and answers are lines of JSON.
+/// A client written in any language, which exchanges requests and responses as lines of JSON.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ClientProgram {
     pub program: Vec<Template>,
     pub operations: Vec<String>,
-    /// The reads that it can have answered from a server's own copy.
+    /// The reads that it can serve from a server's local replica.
     #[serde(default)]
     pub own: Vec<String>,
-    /// Clients that one process serves at a time.
+    /// Number of clients that one process serves concurrently.
     #[serde(default = "one")]
     pub parallel: usize,
-    /// Whether it stamps its writes with the `time_us` of each request.
+    /// Whether it timestamps its writes with the `time_us` of each request.
     #[serde(default)]
     pub stamps: bool,
 }
@@ -248,8 +249,8 @@ fn one() -> usize {
 }
 
 impl Description {
-    /// Reads a file. What was read once stays as long as the program does, and so do the names in it, which are used
-    /// everywhere: a file that has not changed is not read again.
+    /// Reads a description from a file. The result is leaked, because its strings are used as `&'static str`
+    /// throughout, so an unchanged file is parsed only once.
     pub fn open(path: &Path) -> Result<&'static Self> {
         static READ: LazyLock<Mutex<HashMap<PathBuf, &'static Description>>> =
             LazyLock::new(Mutex::default);
@@ -269,7 +270,7 @@ impl Description {
         Ok(kept)
     }
 
-    /// Reads a description that came from `origin`.
+    /// Parses a description. `origin` names its source in errors.
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let wrong = |error: text::yaml::Error| Error::Setting(error.to_string());
         let document = Document::new(text, origin).map_err(wrong)?;
@@ -306,12 +307,12 @@ impl Description {
         self.server.start.first()?.fill(&names).ok()
     }
 
-    /// No words if it has no client program.
+    /// Returns the command of the client program, which is empty if there is none.
     pub(super) fn client_command(&self) -> &[Template] {
         self.client.as_ref().map_or(&[], |client| &client.program)
     }
 
-    /// Whether it uses `{shared}`.
+    /// Returns whether the description uses the `{shared}` directory.
     pub fn shares_folder(&self) -> bool {
         let mut lines = self
             .text
@@ -321,13 +322,13 @@ impl Description {
             && !self.defines("shared")
     }
 
-    /// Whether it has a list or a text of this name.
+    /// Returns whether `server.lists` or `server.texts` defines this placeholder.
     pub(super) fn defines(&self, name: &str) -> bool {
         self.server.lists.contains_key(name) || self.server.texts.contains_key(name)
     }
 }
 
-/// Where no name has a value.
+/// A resolver in which no placeholder has a value.
 pub struct Nothing;
 
 impl super::template::Names for Nothing {
@@ -336,7 +337,7 @@ impl super::template::Names for Nothing {
     }
 }
 
-/// Where only settings have values.
+/// A resolver for `{set.KEY}` placeholders only.
 pub struct Settings<'a>(pub &'a BTreeMap<String, String>);
 
 impl super::template::Names for Settings<'_> {

@@ -44,7 +44,7 @@ async fn a_helper_that_ends_is_started_again_until_its_server_ends() {
     assert_eq!(
         starts(),
         ran,
-        "it was started again after its server had ended"
+        "the helper was restarted after its server had exited"
     );
     env.teardown().await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Programs beside a server: how they are kept running, and how it is seen that one can't run.
+//! Helper programs that run next to a server: keeps them running, and detects crash loops.
 
 use crate::last_words;
 use std::path::Path;
@@ -6,24 +6,24 @@ use std::time::Duration;
 use testbed::{Node, Process, ProcessState, Program, Signal};
 use text::shell::{command, quoted};
 
-/// Sees to it that a helper ends with the server, whatever ends that.
+/// Command prefix that kills a helper when the server exits, for whatever reason.
 const TIED: &str = "setpriv --pdeathsig KILL --";
 
-/// Runs a helper, and a second after it has ended runs it again; unless it was told to end. Each start gets a line in the file
-/// `$0`: the machine's uptime, and when it has ended the uptime again and its exit code.
+/// Runs a helper and restarts it one second after each exit, until SIGTERM. Each start appends a line to the file `$0`
+/// with the machine's uptime. On exit, the uptime and the exit code are added to that line.
 const KEPT: &str = r#"trap exit TERM; while :; do
 read now rest < /proc/uptime; printf "\n%s" $now >> "$0"
 setpriv --pdeathsig KILL -- "$@"; code=$?
 read now rest < /proc/uptime; printf " %s %s" $now $code >> "$0"
 sleep 1; done"#;
 
-/// Stands between a helper and its log, which `> /dev/stdout` would otherwise truncate. It exits when the helper has.
+/// Sits between a helper and its log, which `> /dev/stdout` would otherwise truncate. It exits when the helper does.
 const APPEND: &str = "(trap '' TERM; exec cat)";
 
-/// A helper that fails so often in a row, soon after its start, can't run.
+/// A helper is in a crash loop after this many consecutive failures soon after starting.
 const FAILURES: usize = 3;
 
-/// The line of a shell that keeps a helper running on the node with this folder.
+/// Returns the shell command that keeps a helper running on the node whose directory is `dir`.
 pub fn keep(dir: &Path, name: &str, words: &[String]) -> String {
     let file = |kind| quoted(&dir.join(format!("{name}.{kind}")).display().to_string());
     let words = command(words.iter().map(String::as_str));
@@ -34,7 +34,8 @@ pub fn keep(dir: &Path, name: &str, words: &[String]) -> String {
     )
 }
 
-/// Kills or stops a helper and holds it down, or lets it run again. Returns its process when that was seen.
+/// Kills or pauses a helper and keeps it down, or lets it run again. Returns its process id once the effect is
+/// confirmed.
 pub async fn signal(
     node: &dyn Node,
     server: &Process,
@@ -74,7 +75,8 @@ pub async fn signal(
     pid.ok_or_else(|| crate::Error::Failed(format!("{}: the helper `{name}`: {said}", node.id())))
 }
 
-/// That it can't run, with its last words. One that has lived for longer than `start` had started well.
+/// Returns a message with the end of the helper's log if it is in a crash loop. A run longer than `start` counts as a
+/// successful start.
 pub fn failure(node: &super::OnNode, name: &str, start: Duration) -> Option<String> {
     let dir = node.node().dir();
     let starts = node.glance(&dir.join(format!("{name}.starts")))?;
@@ -87,7 +89,7 @@ pub fn failure(node: &super::OnNode, name: &str, start: Duration) -> Option<Stri
         false => format!("ends:\n{said}"),
     };
     Some(format!(
-        "the helper `{name}` keeps ending with code {code}; its log {} {said}",
+        "the helper `{name}` keeps exiting with code {code}; its log {} {said}",
         log.display()
     ))
 }
@@ -98,7 +100,7 @@ fn numbers(line: &str) -> Vec<f64> {
         .collect()
 }
 
-/// Its last exit code, if its last starts all failed and it has not outlived them since.
+/// Returns the last exit code if the most recent starts all failed and the current run has not clearly outlived them.
 fn failing(starts: &str, now: f64, start: f64) -> Option<f64> {
     let lives = || starts.lines().rev().map(numbers);
     let ended = lives().filter_map(|life| <[f64; 3]>::try_from(life).ok());
@@ -132,7 +134,8 @@ mod tests {
         let at = |starts, now| super::failing(starts, now, 15.0);
         assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 7", 3.5), Some(7.0));
         assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 4.1), Some(2.0));
-        // It had waited for its server; it does its work once a second; faults ended it.
+        // Not crash loops: a helper that waited for its server, one that exits cleanly every second, and one killed by
+        // faults.
         assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 9.0), None);
         assert_eq!(at("\n1 1.1 0\n2 2.1 0\n3 3.1 0", 3.5), None);
         assert_eq!(at("\n1 30 1\n31 60 1\n61 90 1\n91", 92.0), None);

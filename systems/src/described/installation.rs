@@ -1,4 +1,4 @@
-//! How a store's programs come to its nodes: from an image or as they are installed, on this machine or on others.
+//! Makes a store's programs available on its nodes, either from an image or as installed programs, locally or remotely.
 
 use super::description::{Description, User};
 use super::nodes::Resolved;
@@ -18,33 +18,33 @@ use testbed::remote::requirements::Requirements;
 use testbed::tree::Tree;
 use testbed::{Node, NodeId};
 
-/// The default is what is installed on this machine.
+/// The source of a store's programs. The default uses what is installed on this machine.
 #[derive(Default)]
 pub struct Installation {
     pub image: Option<Image>,
-    /// The nodes are other machines.
+    /// Whether the nodes are remote machines.
     pub elsewhere: bool,
-    /// The files and folders of the description that nodes need, by their whole paths.
+    /// Absolute paths of the description's files and directories that the nodes need.
     pub files: BTreeSet<PathBuf>,
-    /// Those that its client program needs.
+    /// The files that the client program needs.
     client_files: BTreeSet<PathBuf>,
-    /// What the store said of its version.
+    /// The version that the store reported.
     pub version: OnceLock<Option<String>>,
     brought: Mutex<BTreeMap<NodeId, Brought>>,
 }
 
-/// Where things are on another machine.
+/// The paths of uploaded files on a remote machine.
 #[derive(Clone, Default)]
 pub struct Brought {
     pub root: Option<PathBuf>,
-    /// Below this, files have the paths that they have here.
+    /// The directory under which uploaded files keep their local absolute paths.
     pub files: Option<PathBuf>,
-    /// `shakedown` itself, which programs of Maelstrom's need.
+    /// The `shakedown` binary, which Maelstrom programs need.
     pub shakedown: Option<PathBuf>,
 }
 
 impl Description {
-    /// Where the root folder of its nodes comes from, if they have one of their own.
+    /// Returns the source of the nodes' root file system, if the description sets `image` or `root`.
     pub fn source(&self) -> Option<Source> {
         let folder = |root| Source::Folder(self.folder.join(root).components().collect());
         let image = self
@@ -54,7 +54,7 @@ impl Description {
         image.or(self.root.as_ref().map(folder))
     }
 
-    /// That, as the file has it.
+    /// Returns `image` or `root` as written in the file.
     pub fn image_name(&self) -> Option<&str> {
         self.image.as_deref().or(self.root.as_deref())
     }
@@ -71,7 +71,7 @@ impl Description {
 }
 
 impl Installation {
-    /// Reads or pulls the image, and looks for its programs.
+    /// Reads or pulls the image, and checks that it contains the programs.
     pub fn new(
         description: &Description,
         settings: &BTreeMap<String, String>,
@@ -98,13 +98,13 @@ impl Installation {
         if let Some(image) = &image {
             if binary.is_some() {
                 return Err(description.of_image(
-                    "its own program is tested; --binary is for stores without an image",
+                    "the image's own program is tested; --binary is only for stores without an image",
                 ));
             }
             if let Some(processor) = foreign(image).filter(|_| !elsewhere) {
                 let own = std::env::consts::ARCH;
                 return Err(description.of_image(format!(
-                    "it is made for {processor}, and this machine is {own}"
+                    "it is built for {processor}, but this machine is {own}"
                 )));
             }
             check_programs(description, image)?;
@@ -120,12 +120,12 @@ impl Installation {
         })
     }
 
-    /// Whether servers run what is installed on this machine.
+    /// Returns whether servers run the programs installed on this machine.
     pub fn is_this_machine(&self) -> bool {
         self.image.is_none() && !self.elsewhere
     }
 
-    /// `program`: that of the server.
+    /// Returns what remote machines must provide. `program` is the server program.
     pub fn requirements(
         &self,
         description: &Description,
@@ -157,7 +157,7 @@ impl Installation {
                     .iter()
                     .map(|jar| programs::outline(jar, settings));
                 required.one_of = jars.collect();
-                // An archive below `{here}` is brought to the nodes.
+                // A JAR file under `{here}` is uploaded to the nodes.
                 if required
                     .one_of
                     .iter()
@@ -184,7 +184,7 @@ impl Installation {
         Ok(tree)
     }
 
-    /// Brings to other machines what they lack.
+    /// Uploads the image and the files that remote machines lack.
     pub async fn bring(&self, description: &Description, nodes: &[Arc<dyn Node>]) -> Result<()> {
         if !self.elsewhere {
             return Ok(());
@@ -211,7 +211,7 @@ impl Installation {
             self.brought.lock().insert(node.id().clone(), brought);
             Ok(())
         });
-        // All to their end: what still arrives while a machine is cleaned up would stay there.
+        // Wait for all uploads, even after an error: files that arrive during a machine's cleanup would be left behind.
         futures::future::join_all(bringing)
             .await
             .into_iter()
@@ -222,7 +222,8 @@ impl Installation {
         self.brought.lock().get(node).cloned().unwrap_or_default()
     }
 
-    /// What a client program runs in, if the image has it and runs on this machine. Its folders are still to be named.
+    /// Returns the container for the client program, if the image contains the program and can run on this machine. The
+    /// caller must still set its directories.
     pub fn for_client(
         &self,
         description: &Description,
@@ -239,7 +240,7 @@ impl Installation {
         Ok(Some(container))
     }
 
-    /// What the store says of its version. On other machines that is known once it is set up.
+    /// Returns the version that the store reports. On remote machines it is known only after setup.
     pub fn version(
         &self,
         description: &Description,
@@ -278,7 +279,8 @@ impl Installation {
         programs::first_line(&said.ok()?.stdout)
     }
 
-    /// The file of this machine whose hash tells what is tested; none for what is installed elsewhere.
+    /// Returns the local file whose hash identifies what is tested, or `None` if the store is installed on remote
+    /// machines.
     pub fn tested(&self, description: &Description, program: &Path) -> Option<PathBuf> {
         let is_used = |file: &PathBuf| {
             !file.as_os_str().is_empty()
@@ -290,7 +292,7 @@ impl Installation {
         }
     }
 
-    /// For the results.
+    /// Formats the image's name, id and digest for the results.
     pub fn digests(&self, description: &Description) -> Option<String> {
         let (image, name) = (self.image.as_ref()?, description.image_name()?);
         let digest = image
@@ -305,7 +307,7 @@ impl Installation {
     }
 }
 
-/// The image as it is on this machine, with its changes in `folder`.
+/// Returns a local container of the image that keeps its changes in the given directory.
 pub fn container_of(description: &Description, image: &Image, folder: &Path) -> Result<Container> {
     let user = image.user(description.server.user == User::Ordinary);
     let (user, home) = user.map_err(|error| description.of_image(error))?;
@@ -339,7 +341,7 @@ fn path(description: &Description, image: &Image) -> String {
     named.unwrap_or_else(|| Vec::from_iter(own.chain([image.defaults.path()])).join(":"))
 }
 
-/// The processor that it is made for, if this machine has another.
+/// Returns the image's CPU architecture if it differs from this machine's.
 fn foreign(image: &Image) -> Option<&str> {
     image
         .processor
@@ -371,7 +373,7 @@ fn check_programs_of_node(
         .command(server.entrypoint.map(plain), plain(server.start));
     if start.first().is_none_or(|word| word.starts_with('-')) {
         return Err(
-            description.of_image("it names no program, so `server.start` must begin with one")
+            description.of_image("it has no default command, so `server.start` must begin with one")
         );
     }
     let path = path(description, image);
@@ -402,5 +404,5 @@ fn check_programs_of_node(
 }
 
 fn unreadable(error: io::Error) -> Error {
-    Error::Failed(format!("what is to be brought to the nodes: {error}"))
+    Error::Failed(format!("cannot read the files to upload to the nodes: {error}"))
 }

@@ -1,4 +1,4 @@
-//! Stores that are Java archives: that `java` is installed says nothing of them, nor does its version.
+//! Locates stores that are JAR files. Neither the presence nor the version of `java` identifies such a store.
 
 use super::description::Description;
 use super::placeholders::StaticNames;
@@ -6,7 +6,8 @@ use crate::{Error, Result};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The archive that `server.jar` names, if it names any; else an error that says which setting tells where it is.
+/// Returns the file that `server.jar` names, or `None` if that field is empty. If the file is missing, the error names
+/// the setting that locates it.
 pub fn find(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -16,7 +17,7 @@ pub fn find(
         .iter()
         .filter_map(|pattern| pattern.fill(&StaticNames::new(description, settings)).ok());
     let filled: Vec<String> = filled.collect();
-    // Servers run in folders of their own, where a relative path would lead elsewhere.
+    // Servers run in their own directories, where a relative path would resolve differently.
     let whole = || {
         filled
             .iter()
@@ -30,7 +31,7 @@ pub fn find(
     let remedy = remedy(description);
     let problem = match whole().next() {
         Some(_) => "is not installed",
-        None => "is no absolute path",
+        None => "is not an absolute path",
     };
     let (name, paths) = (&description.system, filled.join(" or "));
     Err(Error::Failed(format!(
@@ -39,7 +40,7 @@ pub fn find(
     )))
 }
 
-/// Which setting tells where the archive is, to be appended to a sentence.
+/// Returns a hint, to append to an error, that names the setting for the JAR file's location.
 pub fn remedy(description: &Description) -> Option<String> {
     description.server.jar.first()?.names().find_map(|name| {
         let key = name.name.strip_prefix("set.")?;
@@ -47,11 +48,11 @@ pub fn remedy(description: &Description) -> Option<String> {
         let or = variable
             .map(|name| format!(" or {name}"))
             .unwrap_or_default();
-        Some(format!("; say where it is with --set {key}=/PATH{or}"))
+        Some(format!("; set its location with --set {key}=/PATH{or}"))
     })
 }
 
-/// With anything for a `*` in its name. Of several the shortest: the others are its sources or its tests.
+/// Expands a `*` in the file name. The shortest match wins, because the longer ones hold sources or tests.
 fn matching(pattern: &Path) -> Option<PathBuf> {
     let Some((before, after)) = pattern.file_name()?.to_str()?.split_once('*') else {
         return pattern.is_file().then(|| pattern.to_owned());
@@ -77,14 +78,14 @@ mod tests {
         let missing = at(home.path()).unwrap_err().to_string();
         assert!(
             missing
-                .ends_with("is not installed; say where it is with --set home=/PATH or KAFKA_HOME"),
+                .ends_with("is not installed; set its location with --set home=/PATH or KAFKA_HOME"),
             "{missing}"
         );
         assert!(
             at(Path::new("kafka"))
                 .unwrap_err()
                 .to_string()
-                .contains("no absolute path")
+                .contains("not an absolute path")
         );
         let libs = home.path().join("libs");
         std::fs::create_dir(&libs).unwrap();

@@ -1,10 +1,11 @@
-//! Clients in any language: a program is given requests and gives answers, each a line of JSON.
+//! Clients written in any language: a program reads requests and writes responses, one line of JSON each.
 //!
-//! A process serves so many clients at a time as the description says, and is used again when they are gone. What an
-//! answer leaves open is taken for unknown: no answer in time, an end in the middle, a line that says nothing that can be
-//! understood. The last are counted, and shown word for word: a history in which there are any proves nothing.
+//! A process serves as many clients concurrently as the description allows, and is reused after they are dropped. The
+//! outcome is indefinite if the response times out, the process exits during the request, or the response is malformed.
+//! Malformed responses are counted and quoted verbatim, and a history that has any proves nothing.
 //!
-//! Here is what the lines mean; `process` passes them to and from one process, and `pool` has all of a run.
+//! This module interprets the lines. `process` exchanges them with one process, and `pool` manages all processes of a
+//! run.
 
 mod pool;
 mod process;
@@ -24,16 +25,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How much later than its deadline an answer may come.
+/// How long after its deadline a response may still arrive.
 const GRACE: Duration = Duration::from_millis(200);
 const NO_ANSWER: &str =
-    "timeout: no answer of the client program; does it flush its output after each line?";
+    "timeout: no response from the client program; does it flush its output after each line?";
 
 pub struct LinesClient {
     programs: Arc<Programs>,
     node: OnNode,
     seat: Option<Seat>,
-    /// The program is to open a new connection.
+    /// Whether the next request tells the program to open a new connection.
     fresh: bool,
 }
 
@@ -67,7 +68,7 @@ impl LinesClient {
     }
 }
 
-/// What an answer says of the operation.
+/// Converts a response to the outcome of the operation.
 fn understand(op: &Op, answer: &Json) -> std::result::Result<Outcome, String> {
     let said = answer.get("error").map(|error| match error {
         Json::String(text) => text.clone(),
@@ -90,11 +91,11 @@ fn understand(op: &Op, answer: &Json) -> std::result::Result<Outcome, String> {
         }
         Some("fail") => Outcome::Fail(reason),
         Some("info") => Failure::Indefinite(reason).outcome(op),
-        _ => return Err("its `type` is none of ok, fail and info".into()),
+        _ => return Err("its `type` is not ok, fail or info".into()),
     })
 }
 
-/// With texts that read as whole numbers as such, since most stores keep texts only.
+/// Converts strings that spell an integer to numbers, since most stores keep only strings.
 fn numbers(value: Json) -> Json {
     match value {
         Json::String(text) => match text.parse::<i64>() {
@@ -107,8 +108,8 @@ fn numbers(value: Json) -> Json {
 }
 
 impl LinesClient {
-    /// Sends a request to the process that this client had, if that lives. Returns its line and what [`process::Running::ask`]
-    /// does; an error if no process can be had.
+    /// Sends a request to the process that this client used last, if it is still alive. Returns the request line and
+    /// the result of [`process::Running::ask`]. Fails if no process is available.
     async fn exchange(
         &mut self,
         asked: &str,
@@ -116,7 +117,7 @@ impl LinesClient {
         deadline: Duration,
     ) -> Result<(String, std::result::Result<Option<ProgramAnswer>, Failure>)> {
         let kept = self.seat.take().filter(|seat| !seat.process.has_ended());
-        // The last user of another seat may have left a connection behind.
+        // The previous user of another slot may have left a connection open.
         self.fresh |= kept.is_none();
         let seat = kept.map_or_else(|| self.programs.take(), Ok)?;
         let id = self.programs.requests.fetch_add(1, Ordering::Relaxed);
@@ -132,7 +133,7 @@ impl LinesClient {
         Ok((request, answer))
     }
 
-    /// What became of the operation; the request, and its answer if there was one.
+    /// Performs an operation, and returns its outcome, the request line and the response, if any.
     async fn perform(
         &mut self,
         op: &Op,
@@ -159,7 +160,7 @@ impl LinesClient {
         (outcome, request, answer.ok().flatten())
     }
 
-    /// Asks for something that is no operation, such as a status: the first word is `f`, the others are `value`.
+    /// Sends a control request, such as a status poll. The first argument is `f`, and the others are `value`.
     pub async fn call(
         &mut self,
         words: &[String],
@@ -170,7 +171,7 @@ impl LinesClient {
         let exchanged = self.exchange(&asked, false, limit).await;
         let (_, answer) = exchanged.map_err(|error| error.to_string())?;
         let answer = answer.map_err(|failure| format!("{}; see client.log", failure.reason()))?;
-        let answer = answer.ok_or("no answer of the client program")??;
+        let answer = answer.ok_or("no response from the client program")??;
         match answer["type"] == "ok" {
             true => Ok(answer["value"].clone()),
             false => Err(answer["error"]

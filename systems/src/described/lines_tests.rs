@@ -8,7 +8,7 @@ use testbed::loopback::Loopback;
 use testbed::{Environment, NodeId};
 
 const DEADLINE: Duration = Duration::from_millis(300);
-/// For a program to start on a busy machine.
+/// Long enough for a program to start on a busy machine.
 const PATIENT: Duration = Duration::from_secs(20);
 
 struct Place {
@@ -18,7 +18,7 @@ struct Place {
     folder: tempfile::TempDir,
 }
 
-/// A client whose program does this with each line that it reads; `$id` is the number of the request.
+/// Creates a client whose program runs this shell code for each line that it reads. `$id` is the request id.
 async fn place(manner: &str) -> Place {
     let folder = tempfile::tempdir().unwrap();
     let script = format!(
@@ -82,7 +82,7 @@ async fn answers_are_taken_for_what_they_say() {
     assert_eq!(
         client.invoke(&read(), PATIENT).await,
         five,
-        "a new connection is asked for"
+        "a new connection is requested"
     );
     assert!(place.programs.misunderstood().is_empty());
     place.env.teardown().await.unwrap();
@@ -97,7 +97,7 @@ async fn what_is_no_answer_leaves_it_unknown_and_is_shown() {
         ),
         (
             r#"echo "{\"id\":$id,\"type\":\"done\"}""#,
-            "its `type` is none of ok, fail and info",
+            "its `type` is not ok, fail or info",
         ),
         (
             r#"echo "{\"id\":$id,\"type\":\"fail\",\"error\":\"unsupported\"}""#,
@@ -109,7 +109,7 @@ async fn what_is_no_answer_leaves_it_unknown_and_is_shown() {
         assert!(is_unknown(&outcome, "bad-answer"), "{manner}: {outcome:?}");
         let told = place.programs.misunderstood().join("\n");
         assert!(
-            told.starts_with("1 lines") && told.contains(said),
+            told.starts_with("1 line from") && told.contains(said),
             "{manner}: {told}"
         );
         place.env.teardown().await.unwrap();
@@ -127,7 +127,7 @@ async fn a_second_answer_is_taken_for_no_other_request() {
         assert!(matches!(outcome, Outcome::Ok(_)) && outcome != Outcome::Ok(Ret::Value(99.into())));
     }
     let told = place.programs.misunderstood().join("\n");
-    assert!(told.contains("it was answered before"), "{told}");
+    assert!(told.contains("it was already answered"), "{told}");
     place.env.teardown().await.unwrap();
 }
 
@@ -143,7 +143,7 @@ async fn a_program_that_ends_or_hangs_leaves_it_unknown_and_another_takes_its_pl
     let outcome = place.client.invoke(&write(), DEADLINE).await;
     assert!(is_unknown(&outcome, "timeout"), "{outcome:?}");
     std::fs::write(place.folder.path().join("again"), "").unwrap();
-    // The one that hangs is replaced after a while, and not before: it might only be slow.
+    // The hung process is replaced only after a delay, because it might just be slow.
     let began = Instant::now();
     while place.client.invoke(&write(), DEADLINE).await != Outcome::Ok(Ret::Done) {
         assert!(began.elapsed() < PATIENT);

@@ -1,4 +1,5 @@
-//! The sections `members` and `wipe` of a description: how servers leave the cluster, and how they enter it without data.
+//! The sections `members` and `wipe` of a description: how servers leave the cluster, and how they join it without
+//! data.
 
 use super::Described;
 use super::answer::plain;
@@ -20,7 +21,7 @@ pub(crate) struct Section {
     /// Performed before the server starts.
     #[serde(default)]
     pub add: Steps,
-    /// Performed once it runs.
+    /// Performed once the server is running.
     #[serde(default)]
     pub promote: Steps,
     #[serde(default)]
@@ -33,9 +34,9 @@ pub(crate) struct Wipe {
     /// Performed on every node that joins without data, before its server starts.
     prepare: Steps,
     pub finish: Steps,
-    /// Whether the server is removed from the cluster and added again, as it is without this section.
+    /// Whether the server is removed from the cluster and added again, which is the default without this section.
     pub replace: bool,
-    /// `false` if a server that the cluster has never known cannot enter it in this way.
+    /// `false` if a server that has never been a member cannot join in this way.
     pub joins: Option<bool>,
 }
 
@@ -49,12 +50,12 @@ impl Section {
         ]
     }
 
-    /// Returns the path of a wrong field, and the problem.
+    /// Validates the section. An error holds the path of the invalid field and the problem.
     pub fn check(&self) -> std::result::Result<(), (&'static str, String)> {
         if self.list.value.is_none() {
             return Err((
                 "members.list",
-                "`value` is needed: the place of the members in the response".into(),
+                "`value` is needed to select the members from the response".into(),
             ));
         }
         if self.remove.0.is_empty() {
@@ -78,7 +79,7 @@ pub(super) fn section(system: &Described) -> Result<&Section> {
     section.ok_or_else(|| system.can_t("change its members"))
 }
 
-/// Returns the members, as the leader or else another server than `except` lists them.
+/// Returns the members as listed by a server other than `except`, preferably the leader.
 pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<NodeId>> {
     let request = &section(system)?.list;
     let mut first_error = None;
@@ -105,11 +106,11 @@ pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<Node
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    let error = first_error.unwrap_or_else(|| "no other server runs".into());
+    let error = first_error.unwrap_or_else(|| "no other server is running".into());
     Err(Error::Failed(format!("members.list: {error}")))
 }
 
-/// Returns the nodes that a list or a text names.
+/// Returns the nodes that a list or a string mentions.
 fn named_in(system: &Described, value: &Value) -> Result<Vec<NodeId>> {
     let (env, text) = (system.deployment.env()?, plain(value).unwrap_or_default());
     let ids = system.deployment.state.lock().names.clone();

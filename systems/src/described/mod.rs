@@ -1,20 +1,20 @@
-//! Systems that a file describes: any store whose servers can be started by a command.
+//! Systems that are defined by a YAML description: any store whose servers can be started by a command.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | [`description`] | the file, checked |
-//! | [`template`], `answer`, `body` | its texts with names in them, the places in an answer, the body of a request |
-//! | [`ask`] | one request and what its answer means; `redis` speaks that protocol |
-//! | `deployment`, `on_node` | the nodes; what the names stand for on one, and the commands of its server |
-//! | `placeholders` | what the names stand for before a run, and in the client program |
-//! | `programs`, `jar`, `helpers` | where programs and Java archives are; those that run beside a server |
-//! | `installation`, `placed` | images and other machines: what is brought there, and how a command runs there |
-//! | `operations`, `client`, `subscription` | workloads' operations as requests |
-//! | [`by_hand`] | operations as commands of the store's own client |
+//! | [`description`] | parses and validates the file |
+//! | [`template`], `response`, `body` | strings with placeholders, response selectors, and request bodies |
+//! | [`ask`] | sends one request and interprets its response; `redis` implements the Redis protocol |
+//! | `deployment`, `node_context` | the cluster's state; the placeholders and the server command of one node |
+//! | `placeholders` | the placeholders that are defined before a run, and in the client program |
+//! | `programs`, `jar`, `helpers` | locate programs and JAR files; supervise the programs that run next to a server |
+//! | `installation`, `placement` | images and remote machines: what is uploaded, and how a command runs there |
+//! | `operations`, `client`, `subscription` | turn workload operations into requests |
+//! | [`by_hand`] | formats operations as commands for the store's own client |
 //! | `lines` | a client program in any language |
-//! | `asking`, `status` | requests that are no operations; what servers say of themselves |
+//! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command` | an operator's procedure as a list of requests and commands; one command on a node |
-//! | [`upkeep`], `snapshots`, `members`, `backups` | the sections that consist of such procedures |
+//! | [`upkeep`] (maintenance), `snapshots`, `members`, `backups` | the sections that consist of such procedures |
 
 mod answer;
 pub mod ask;
@@ -71,20 +71,20 @@ use std::time::Duration;
 use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
 
-/// Between two looks at a cluster that is not ready.
+/// Interval between readiness checks.
 const READY_PAUSE: Duration = Duration::from_millis(100);
-/// Of the request that forms a cluster.
+/// Timeout of the request that forms a cluster.
 const FORM_LIMIT: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
     description: &'static Description,
     extensions: Extensions,
     catalog: backups::Catalog,
     program: PathBuf,
-    /// What the results say was tested.
+    /// The file that identifies the tested store in the results.
     tested: Option<PathBuf>,
-    /// Keeps no connection, so that a healed network is not mistaken for a cut one.
+    /// Does not reuse connections, so that a healed network is not mistaken for a partitioned one.
     http: reqwest::Client,
     releases: Releases,
     processes: Processes,
@@ -95,12 +95,12 @@ pub struct Described {
 }
 
 impl Described {
-    /// Checks the settings, and that the server program is there; touches nothing but the cache of images.
+    /// Validates the settings, and checks that the server program exists. Modifies nothing except the image cache.
     pub fn new(description: &'static Description, options: Options) -> Result<Self> {
         Self::at(description, options, false)
     }
 
-    /// The same for nodes that may be other machines, which are asked for its programs later.
+    /// Like [`Self::new`]. If `elsewhere` is set, the nodes are remote machines, whose programs are checked later.
     pub fn at(
         description: &'static Description,
         options: Options,
@@ -124,7 +124,7 @@ impl Described {
             .filter(|_| installation.image.is_none())
         {
             return Err(Error::Setting(format!(
-                "{}: there is no file {file} in {}, where its description is",
+                "{}: there is no file {file} in {}, the directory of its description",
                 description.system,
                 description.folder.display()
             )));
@@ -134,7 +134,7 @@ impl Described {
             None if installation.image.is_some() => PathBuf::new(),
             None if description.server_program(&settings).is_none() => PathBuf::new(),
             None if elsewhere => programs::program_elsewhere(description, &settings)?,
-            // Of a shipped description it is known that it needs all that it names.
+            // A built-in description is known to need every program that it mentions.
             None if description.folder.as_os_str().is_empty() => {
                 programs::installed(description).and(programs::program(description, &settings))?
             }
@@ -246,7 +246,7 @@ impl System for Described {
     fn guarantees(&self) -> Guarantees {
         let settings = self.deployment.settings.lock();
         let interval = self.intervals().into_iter().find_map(|setting| {
-            // What a percentage comes to depends on the state.
+            // A percentage cannot be converted to an interval without knowing the size of the state.
             let value = settings
                 .get(setting.key)
                 .filter(|_| setting.unit != Unit::Percent)?;
@@ -307,7 +307,7 @@ impl System for Described {
     async fn perform_upkeep(&self, task: &str) -> Result<()> {
         match self.description.upkeep.get(task) {
             Some(task) => task.perform(self).await,
-            None => Err(self.can_t(&format!("do `{task}`"))),
+            None => Err(self.can_t(&format!("perform `{task}`"))),
         }
     }
 
@@ -474,7 +474,7 @@ impl Servers for Described {
 
     async fn signal_helper(&self, id: &NodeId, name: &str, signal: testbed::Signal) -> Result<i32> {
         let server = self.processes.get(id);
-        let server = server.ok_or_else(|| Error::Failed(format!("{id}: no server runs")))?;
+        let server = server.ok_or_else(|| Error::Failed(format!("{id}: no server is running")))?;
         helpers::signal(
             self.deployment.on(id)?.node().as_ref(),
             &server,
@@ -530,7 +530,7 @@ impl Servers for Described {
         let name = &self.description.system;
         if let Some(fixed) = changed.keys().find(|setting| !self.can_set(setting)) {
             return Err(Error::Setting(format!(
-                "{name}: {fixed} can't be changed once servers have run"
+                "{name}: {fixed} cannot be changed after the servers have started"
             )));
         }
         let mut settings = self.deployment.settings.lock();
@@ -550,7 +550,7 @@ impl Described {
 
     fn can_t(&self, what: &str) -> Error {
         Error::Failed(format!(
-            "{}: its description does not say how to {what}",
+            "{}: its description does not define how to {what}",
             self.description.system
         ))
     }

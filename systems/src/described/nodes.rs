@@ -1,4 +1,4 @@
-//! The section `nodes`: host names of single nodes in an image, and how their servers differ from `server`.
+//! The section `nodes`: per-node host names in an image, and per-node overrides of `server`.
 
 use super::description::Server;
 use super::template::Template;
@@ -16,15 +16,16 @@ pub(crate) struct Section(pub Vec<Entry>);
 pub(crate) struct Entry {
     /// Replaces the node's id as its host name.
     pub hostname: Option<String>,
-    /// Further names in `/etc/hosts` of all nodes.
+    /// Additional names in `/etc/hosts` of all nodes.
     pub aliases: Vec<String>,
     pub entrypoint: Option<Vec<Template>>,
     pub start: Option<Vec<Template>>,
-    /// Added to those of `server`.
+    /// Added to `server.environment`.
     pub environment: BTreeMap<String, Template>,
-    /// Added to those of `server`.
+    /// Added to `server.mounts`.
     pub mounts: BTreeMap<String, Template>,
-    /// Allows any number of nodes. Further ones use this entry without its names. Only the last entry may repeat.
+    /// Allows any number of nodes. Additional nodes use this entry without its host names. Only the last entry may
+    /// repeat.
     pub repeat: bool,
 }
 
@@ -50,7 +51,7 @@ impl Entry {
 }
 
 impl Section {
-    /// Returns the number of nodes, unless it is free.
+    /// Returns the required number of nodes, or `None` if any number is allowed.
     pub fn required_count(&self) -> Option<usize> {
         self.0
             .last()

@@ -1,4 +1,4 @@
-//! A node: what the names in a description stand for there, and the commands of its server.
+//! One node of a described system: resolves placeholders for it, and builds the command of its server.
 
 use super::answer::ServerAnswer;
 use super::deployment::Deployment;
@@ -16,19 +16,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use testbed::{Environment, Node, NodeId, Program};
 
-/// For how long counters that a server tells are taken as they were.
+/// How long a status response with counters is cached.
 const RECENT: Duration = Duration::from_secs(1);
 
-/// Lets the process numbers of a namespace begin at that of the first argument, and gives up the right to do so. What a
-/// killed server wrote down of itself would else name a process of the next start, as both count from 1: PostgreSQL takes
-/// that for another server on its data, and does not start.
+/// Makes the process ids of a namespace start at the first argument, and then drops the capability to do so. Otherwise
+/// every start would count from 1, and the PID file of a killed server would name a process of the next start.
+/// PostgreSQL then assumes that another server is using its data, and refuses to start.
 const NUMBERED: &str = "{ echo \"$0\" > /proc/sys/kernel/ns_last_pid; } 2>/dev/null; \
                         exec setpriv --inh-caps=-all --ambient-caps=-all -- \"$@\"";
 const FIRST_NUMBER: u64 = 1_000;
-/// The least that a kernel counts to is 32,768.
+/// Size of the range of first process ids, which must stay below 32,768, the kernel's default `pid_max`.
 const NUMBERS: u64 = 30_000;
 
-/// A node, and what names stand for there.
+/// A node together with the values of its placeholders.
 #[derive(Clone)]
 pub struct OnNode {
     pub(super) deployment: Deployment,
@@ -38,7 +38,7 @@ pub struct OnNode {
     /// The node that a request is about, with its server's id.
     pub(super) target: Option<(NodeId, String)>,
     pub(super) leader: Option<NodeId>,
-    /// Further placeholders of a procedure, such as `{value}`.
+    /// Additional placeholders of a procedure, such as `{value}`.
     pub(super) values: BTreeMap<&'static str, String>,
 }
 
@@ -47,13 +47,13 @@ impl OnNode {
         &self.node
     }
 
-    /// Where clients reach this server.
+    /// Returns the address at which clients reach this server.
     pub fn server(&self, port: Option<u16>) -> SocketAddr {
         let port = port.unwrap_or(self.deployment.description.port);
         self.env.client_addr(self.node.id(), port)
     }
 
-    /// Where clients reach all servers, by node.
+    /// Returns the client address of every server, by node.
     pub fn servers(&self) -> BTreeMap<&str, String> {
         let port = self.deployment.description.port;
         let nodes = self.env.nodes().iter().map(|node| node.id());
@@ -62,7 +62,7 @@ impl OnNode {
             .collect()
     }
 
-    /// The answer to one of the questions for this server's status, if it is no older than [`RECENT`].
+    /// Returns the cached response to the status request at this index, unless it is older than [`RECENT`].
     pub fn recent(&self, question: usize) -> Option<Arc<ServerAnswer>> {
         let state = self.deployment.state.lock();
         let (at, answer) = state.answers.get(&(self.node.id().clone(), question))?;
@@ -76,13 +76,13 @@ impl OnNode {
         answer
     }
 
-    /// To be called when another server takes the place of the one that gave them.
+    /// Clears the node's cached status responses. Call this when its server is restarted.
     pub fn forget_answers(&self) {
         let mut state = self.deployment.state.lock();
         state.answers.retain(|(node, _), _| node != self.node.id());
     }
 
-    /// Gives `{target}` a value.
+    /// Sets the node that `{target}` refers to.
     pub fn with_target(mut self, target: Option<NodeId>) -> Self {
         self.target = target.map(|node| {
             let state = self.deployment.state.lock();
@@ -104,8 +104,9 @@ impl OnNode {
         words.iter().map(|word| self.fill(word, field)).collect()
     }
 
-    /// A command in which files beside the description have their whole path. A file of that name in the node's folder comes
-    /// first, and a file that is named again is meant to be made there: `[cp, a.conf, a.conf]`.
+    /// Expands a command, giving files next to the description their absolute paths. A file of the same name in the
+    /// node's directory takes precedence. The second mention of a file stays relative, so that it is created there:
+    /// `[cp, a.conf, a.conf]`.
     pub(super) fn command(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
         let mut command: Vec<String> = Vec::new();
         for word in self.words(words, field)? {
@@ -120,7 +121,7 @@ impl OnNode {
         Ok(command)
     }
 
-    /// Files and commands that a node needs before the first start of its server.
+    /// Writes the files and runs the commands that a node needs before the first start of its server.
     pub async fn prepare(&self) -> Result<()> {
         let id = self.node.id();
         if !self.deployment.state.lock().prepared.insert(id.clone()) {
@@ -137,7 +138,8 @@ impl OnNode {
         }
         let installation = &self.deployment.installation;
         if installation.image.is_some() {
-            // Its first start may have to copy files, which is no part of the server's.
+            // Entering the image for the first time may copy files, which must not count toward the server's startup
+            // time.
             self.run_outside(&self.placed(Vec::new(), None)?, "enter the image")
                 .await?;
         }
@@ -146,14 +148,14 @@ impl OnNode {
             self.run(&words).await?;
         }
         if installation.elsewhere {
-            // The machine may be reset, and is not prepared again.
+            // The machine may be reset, and will not be prepared again.
             self.run_outside(&["sync", "-f", "."].map(str::to_owned), "sync")
                 .await?;
         }
         Ok(())
     }
 
-    /// What runs on this node: the server, and its helpers in the same process group.
+    /// Returns the program to run on this node: the server, with its helpers in the same process group.
     pub fn server_program(&self, program: &Path) -> Result<Program> {
         let description = self.deployment.description;
         let server = &description.server;
@@ -185,7 +187,7 @@ impl OnNode {
         }))
     }
 
-    /// The command that connects a program of Maelstrom's with the others; the program follows.
+    /// Returns the command prefix that connects a Maelstrom program to its peers.
     fn on_the_network(&self) -> Vec<String> {
         let own = SocketAddr::new(self.node.addr(), maelstrom::PORT);
         let mut words = vec![maelstrom::CARRIED.0.to_owned()];
@@ -205,7 +207,7 @@ impl OnNode {
         self.deployment.nodes.resolve(server, self.number - 1)
     }
 
-    /// Those of the description.
+    /// Returns the environment variables that the description sets.
     pub(super) fn variables(&self) -> Result<Vec<(String, String)>> {
         let own = self
             .resolved()
@@ -218,7 +220,7 @@ impl OnNode {
         own.collect()
     }
 
-    /// Of what the node starts. A container has its own.
+    /// Returns the environment for processes started on the node. It is empty for a container, which has its own.
     pub(super) fn environment(&self) -> Result<Vec<(String, String)>> {
         let server = &self.deployment.description.server;
         let installation = &self.deployment.installation;
@@ -231,8 +233,9 @@ impl OnNode {
         Ok(path.into_iter().chain(self.variables()?).collect())
     }
 
-    /// The program as the description wants it run. Some servers refuse to be root, which in namespaces everybody is. They
-    /// mostly detach their processes, too, which therefore get a process namespace that ends with the program.
+    /// Wraps a program to run as the user that the description requires. Some servers refuse to run as root, which is
+    /// the user inside the test's namespaces. Most of them also detach child processes, so they get a PID namespace
+    /// that is destroyed when the program exits.
     pub(super) fn as_user(&self, mut program: Program) -> Program {
         let installation = &self.deployment.installation;
         if self.deployment.description.server.user == User::Ordinary && installation.image.is_none()
@@ -252,7 +255,7 @@ impl OnNode {
         program
     }
 
-    /// Removes the data; the next start prepares the node anew, for a cluster that exists.
+    /// Removes the node's data. The next start prepares the node again, to join the existing cluster.
     pub async fn wipe(&self) -> Result<()> {
         let id = self.node.id();
         {
@@ -267,7 +270,7 @@ impl OnNode {
         Ok(self.node.make_folder(&folder).await?)
     }
 
-    /// A text made of all servers, or one that depends on which this is.
+    /// Expands a placeholder that is defined in `server.texts` or `server.lists`.
     fn text(&self, name: &str) -> Option<String> {
         let server = &self.deployment.description.server;
         if let Some(text) = server.texts.get(name) {
@@ -317,7 +320,7 @@ impl OnNode {
         })
     }
 
-    /// Where this server reaches a port of another.
+    /// Returns the address at which this server reaches a port of `peer`.
     fn route(&self, peer: &dyn Node, port: u16) -> SocketAddr {
         let is_own = peer.id() == self.node.id();
         match self.deployment.description.server.addresses {

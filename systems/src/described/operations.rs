@@ -1,5 +1,4 @@
-//! How the operations of workloads are called in a description, which names their requests can use, and what their
-//! answers give back.
+//! Maps workload operations to a description: their names, their placeholders, and the values that they return.
 
 use super::answer::{Place, ServerAnswer};
 use crate::request::{self, Failure};
@@ -7,7 +6,7 @@ use checker::store::{self, Shape};
 use checker::{Key, Op, Outcome, Ret, Value};
 use std::borrow::Cow;
 
-/// All that a description can have requests for, with the names that each knows beside `key`.
+/// Every operation that a description can define, with the placeholders that it has besides `key`.
 pub const KNOWN: [(&str, &[&str]); 21] = [
     ("read", &[]),
     ("write", &["value"]),
@@ -32,7 +31,8 @@ pub const KNOWN: [(&str, &[&str]); 21] = [
     ("watch", &["from"]),
 ];
 
-/// What a description calls an operation; nothing for those that concern several keys, which take a program.
+/// Returns the name of an operation in a description, or `None` if it needs a client program, as multi-key operations
+/// do.
 pub fn name(op: &Op) -> Option<&'static str> {
     let shape = op.key().map(store::shape)?;
     Some(match (op, shape) {
@@ -45,7 +45,7 @@ pub fn name(op: &Op) -> Option<&'static str> {
     })
 }
 
-/// The value of a name in the request for an operation; nothing for nil.
+/// Returns the value of a placeholder in the request for an operation, or `None` for nil.
 pub fn value<'a>(op: &'a Op, name: &str) -> Option<Cow<'a, str>> {
     let number = |number: &i64| Some(Cow::Owned(number.to_string()));
     match (name, op) {
@@ -77,7 +77,7 @@ fn text(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-/// What an operation that was done gave back.
+/// Returns the outcome of a successful request, with the value that `place` selects from the response.
 pub fn outcome(op: &Op, place: Option<&Place>, answer: &ServerAnswer) -> Outcome {
     if op.gives_nothing() {
         return Outcome::Ok(Ret::Done);
@@ -96,7 +96,7 @@ pub fn outcome(op: &Op, place: Option<&Place>, answer: &ServerAnswer) -> Outcome
     request::outcome(op, given.map_err(Failure::bad_answer))
 }
 
-/// A text that reads as a whole number is that number, since most stores keep texts only.
+/// Converts a JSON scalar. A string that spells an integer becomes that integer, since most stores keep only strings.
 fn scalar(found: &serde_json::Value) -> Result<Value, String> {
     Ok(match found {
         serde_json::Value::Null => Value::Nil,
@@ -106,7 +106,7 @@ fn scalar(found: &serde_json::Value) -> Result<Value, String> {
         },
         other => match other.as_i64() {
             Some(number) => Value::Int(number),
-            None => return Err(format!("{other} is neither a whole number nor a text")),
+            None => return Err(format!("{other} is neither an integer nor a string")),
         },
     })
 }
@@ -114,12 +114,12 @@ fn scalar(found: &serde_json::Value) -> Result<Value, String> {
 fn list(found: &serde_json::Value) -> Result<Vec<i64>, String> {
     let number = |item: &serde_json::Value| match scalar(item)? {
         Value::Int(number) => Ok(number),
-        _ => Err(format!("{item} in a list is no whole number")),
+        _ => Err(format!("list element {item} is not an integer")),
     };
     match found {
         serde_json::Value::Null => Ok(Vec::new()),
         serde_json::Value::Array(items) => items.iter().map(number).collect(),
-        other => Err(format!("{other} is no list")),
+        other => Err(format!("{other} is not a list")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! A node's commands and files, wherever it is: in an image or not, on this machine or another.
+//! Adapts a node's commands and paths to where it runs: inside or outside an image, locally or remotely.
 
 use super::installation::container_of;
 use super::on_node::OnNode;
@@ -10,12 +10,12 @@ use std::time::Duration;
 use testbed::container::Mount;
 use testbed::remote::requirements::set_path;
 
-/// For a look at a file of another machine.
+/// Timeout for a blocking read of a remote file.
 const GLANCE: Duration = Duration::from_secs(2);
 const GLANCE_BYTES: u64 = 64 << 10;
 
 impl OnNode {
-    /// Where a file of the description is on this node.
+    /// Returns the path on this node of a file that belongs to the description.
     pub(super) fn there(&self, path: &Path) -> PathBuf {
         let installation = &self.deployment.installation;
         if installation.is_this_machine() {
@@ -28,14 +28,14 @@ impl OnNode {
         )
     }
 
-    /// The file beside the description that a word names, on this node.
+    /// If `word` names a file next to the description, returns that file's path on this node.
     pub(super) fn beside(&self, word: &str) -> Option<PathBuf> {
         let file = programs::beside(self.deployment.description, word);
         file.filter(|_| !word.starts_with('/'))
             .map(|file| self.there(&file))
     }
 
-    /// The command that runs these words with the store's programs, in the node's folder unless another is named.
+    /// Wraps a command so that it runs with the store's programs, in `workdir` or else in the node's directory.
     pub(super) fn placed(&self, words: Vec<String>, workdir: Option<&str>) -> Result<Vec<String>> {
         let (description, installation) =
             (self.deployment.description, &self.deployment.installation);
@@ -60,7 +60,7 @@ impl OnNode {
             .iter()
             .map(|file| self.there(file))
             .collect();
-        // With what all nodes share.
+        // The parent directory also contains the directory that all nodes share.
         container
             .visible
             .push(dir.parent().unwrap_or(dir).to_owned());
@@ -71,7 +71,8 @@ impl OnNode {
         command.map_err(|error| description.of_image(error))
     }
 
-    /// Those of the description, and the other volumes of the image among the node's data; outer ones first.
+    /// Returns the description's mounts, plus the image's other volumes mapped into the node's data directory. Parents
+    /// come before their children.
     fn mounts<'a>(&self, volumes: impl Iterator<Item = &'a String>) -> Result<Vec<Mount>> {
         let (description, dir) = (self.deployment.description, self.node.dir());
         let flat = |inside: &str| format!("volume-{}", inside.trim_matches('/').replace('/', "-"));
@@ -92,7 +93,7 @@ impl OnNode {
             if outside.is_relative() {
                 outside = self.there(&description.folder.join(outside));
             }
-            // Servers change their files, and those that are not the run's stay as they are.
+            // Servers modify their files, so anything from outside the run is mounted as a copy.
             let is_foreign = !outside.starts_with(dir.parent().unwrap_or(dir));
             let original =
                 is_foreign.then(|| std::mem::replace(&mut outside, dir.join(flat(inside))));
@@ -106,7 +107,7 @@ impl OnNode {
         Ok(mounts)
     }
 
-    /// The command of the server. `program` stands for its first word where there is no image, unless it is empty.
+    /// Returns the server's command. Without an image, a non-empty `program` replaces its first word.
     pub(super) fn start(&self, program: &Path) -> Result<Vec<String>> {
         let (description, installation) =
             (self.deployment.description, &self.deployment.installation);
@@ -145,7 +146,7 @@ impl OnNode {
         )
     }
 
-    /// What the store says of its version here.
+    /// Returns the version that the store reports on this node.
     pub(super) async fn version(&self) -> Option<String> {
         let words = self.command(
             &self.deployment.description.server.version,
@@ -162,7 +163,7 @@ impl OnNode {
         programs::first_line(&self.node.read(&file, Some(0), GLANCE_BYTES).await.ok()?)
     }
 
-    /// The end of a file of the node, for those who can't await it.
+    /// Reads the end of a file on the node, blocking. For callers that are not async.
     pub(super) fn glance(&self, path: &Path) -> Option<String> {
         let bytes = match self.deployment.installation.elsewhere {
             false => testbed::files::read(path, None, GLANCE_BYTES),

@@ -1,4 +1,4 @@
-//! Which programs and files a description names, and where they are on this machine.
+//! Finds the programs and files that a description refers to on this machine.
 
 use super::description::{Description, Settings};
 use super::nodes;
@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Where programs are looked for beside the folders of `PATH`, which ordinary users often have without these.
+/// Directories to search in addition to `PATH`, which often lacks them for unprivileged users.
 const MORE_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
-/// The server program of a description, or how to get it.
+/// Locates the server program. If it is missing, the error says how to install it.
 pub fn program(description: &Description, settings: &BTreeMap<String, String>) -> Result<PathBuf> {
     let word = description.server.start[0].fill(&StaticNames::new(description, settings));
     let word =
@@ -31,7 +31,7 @@ fn not_installed(description: &Description, word: &str) -> Error {
     ))
 }
 
-/// The server program where the nodes are other machines: a file of the description's, or what is looked for there.
+/// Returns the server program for remote nodes: either a file of the description, or a name to look up on the node.
 pub fn program_elsewhere(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -42,7 +42,7 @@ pub fn program_elsewhere(
     }
 }
 
-/// All commands that run on nodes, `start` first.
+/// Returns all commands that run on nodes, `start` first.
 pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template>> {
     let server = &description.server;
     let asks = server
@@ -69,11 +69,11 @@ fn procedure_commands(description: &Description) -> Vec<Vec<Template>> {
     steps.map(|step| step.command.clone()).collect()
 }
 
-/// In an [`outline`]: the description's folder, and what only a node knows.
+/// Markers in an [`outline`] for the description's directory, and for a value that is known only on a node.
 pub const HERE: &str = "\u{1}";
 const UNKNOWN: &str = "\0";
 
-/// A text as far as it is known before there are nodes.
+/// Expands a template as far as possible before any node exists. Unresolved placeholders become markers.
 pub fn outline(text: &Template, settings: &BTreeMap<String, String>) -> String {
     let names = |name: &Name| {
         let mark = if name.name == "here" { HERE } else { UNKNOWN };
@@ -82,12 +82,13 @@ pub fn outline(text: &Template, settings: &BTreeMap<String, String>) -> String {
     text.fill(&names).unwrap_or_default()
 }
 
-/// Whether the [`outline`] of a program means one of the machine or the image, not one of the description or the run.
+/// Returns whether the [`outline`] of a program refers to one installed on the machine or in the image, rather than to
+/// a file of the description or the run.
 pub fn is_installed(word: &str) -> bool {
     (word.starts_with('/') || !word.contains('/')) && !word.contains(char::is_control)
 }
 
-/// The programs and Java archives that must be installed on a node.
+/// Returns the programs and JAR files that must be installed on a node.
 pub fn on_hosts(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -104,7 +105,7 @@ pub fn on_hosts(
     needed
 }
 
-/// The files and folders of a description that its nodes need, by their whole paths.
+/// Returns the absolute paths of the description's files and directories that its nodes need.
 pub fn of_nodes(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -132,7 +133,7 @@ pub fn of_nodes(
         if !whole.exists() {
             let (name, folder) = (&description.system, description.folder.display());
             return Err(Error::Setting(format!(
-                "{name}: there is no {path} in {folder}, where its description is"
+                "{name}: there is no {path} in {folder}, the directory of its description"
             )));
         }
         files.insert(whole);
@@ -148,7 +149,7 @@ fn mount_sources(description: &Description, settings: &BTreeMap<String, String>)
     sources.map(|path| outline(path, settings)).collect()
 }
 
-/// Those that these texts name.
+/// Returns the description's files that these templates mention.
 pub fn own_files<'a>(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -162,7 +163,7 @@ pub fn own_files<'a>(
                 .split(|c: char| c.is_whitespace() || ":;,\"')".contains(c))
                 .next();
             let [whole, first] = [rest, first.unwrap_or_default()].map(|path| {
-                // Of `lib/*.jar` and `conf/{node}.yaml` the folder.
+                // For patterns such as `lib/*.jar` and `conf/{node}.yaml`, take the directory.
                 let parts = path
                     .split('/')
                     .take_while(|part| !part.contains('*') && !part.contains(UNKNOWN));
@@ -183,7 +184,7 @@ pub fn own_files<'a>(
     files.into_iter().collect()
 }
 
-/// All commands of a description, with those of their words that are the same on every node and whether each is the program.
+/// Returns the command words that are the same on every node, each with a flag that says whether it is the program.
 fn words(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -202,7 +203,8 @@ fn words(
         .collect()
 }
 
-/// The store itself, if all programs and Java archives are there that a description runs: that Java is says nothing.
+/// Checks that all programs and JAR files of a description are installed, and returns the store's own: its JAR file if
+/// it has one, since `java` does not identify the store.
 pub fn installed(description: &Description) -> Result<PathBuf> {
     let mut store = program(description, &description.settle(&BTreeMap::new())?)?;
     for (is_program, word) in words(description, &BTreeMap::new(), &[]) {
@@ -220,7 +222,8 @@ pub fn installed(description: &Description) -> Result<PathBuf> {
     Ok(store)
 }
 
-/// The programs and files that the commands of a description name, as paths that begin at its folder or at the root.
+/// Returns the programs and files that the commands mention, as absolute paths or relative to the description's
+/// directory.
 pub fn named_files(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -250,14 +253,14 @@ pub fn named_files(
     files
 }
 
-/// A file beside the description that a word of a command names: there, `server.py` stands for it.
+/// Returns the file next to the description that a command word such as `server.py` refers to, if it exists.
 pub fn beside(description: &Description, word: &str) -> Option<PathBuf> {
     let path = description.folder.join(word);
     let is_there = !description.folder.as_os_str().is_empty() && path.is_file();
     is_there.then_some(path)
 }
 
-/// A word that can only mean a program of an interpreter's, and no such file is beside the description.
+/// Returns an argument that is clearly a script or JAR file, but does not exist next to the description.
 pub fn missing(description: &Description, words: &[Template]) -> Option<String> {
     const SOURCES: [&str; 6] = [".py", ".rb", ".js", ".jar", ".pl", ".sh"];
     let mut words = words.iter().skip(1).filter_map(Template::literal);
@@ -268,14 +271,14 @@ pub fn missing(description: &Description, words: &[Template]) -> Option<String> 
     })
 }
 
-/// What is tested: the file that an interpreter is given, or the program itself.
+/// Returns the file under test: the script that is passed to an interpreter, or else the program itself.
 pub fn tested(description: &Description, program: &Path) -> PathBuf {
     let mut words = description.server.start.iter().skip(1);
     let file = words.find_map(|word| beside(description, &word.literal()?));
     file.unwrap_or_else(|| program.to_owned())
 }
 
-/// What the program says of its version: the first line that it prints.
+/// Runs `server.version`, and returns the first line that it prints.
 pub fn version(
     description: &Description,
     settings: &BTreeMap<String, String>,
@@ -303,7 +306,7 @@ pub fn first_line(output: &[u8]) -> Option<String> {
         .map(|line| line.trim().to_owned())
 }
 
-/// Where programs are, those of the description first.
+/// Returns the directories to search for programs, with the description's own first.
 pub fn search_path(more: &[String]) -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let own = more.iter().map(|folder| newest(Path::new("/"), folder));
@@ -312,7 +315,7 @@ pub fn search_path(more: &[String]) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The folder whose name has the greatest number in the place of `*`.
+/// Expands the `*` in a directory pattern to the highest version number that exists.
 pub fn newest(root: &Path, pattern: &str) -> PathBuf {
     let Some((before, after)) = pattern.split_once('*') else {
         return pattern.into();
@@ -330,7 +333,8 @@ pub fn newest(root: &Path, pattern: &str) -> PathBuf {
     format!("{before}{newest}{after}").into()
 }
 
-/// A program: at its path, which begins at `folder`, or in one of the usual folders.
+/// Locates a program. A word that contains a slash is relative to the given directory. Any other is looked up in the
+/// search path.
 pub fn find(word: &str, folder: &Path, more: &[String]) -> Option<PathBuf> {
     if word.contains('/') {
         return Some(folder.join(word)).filter(|path| path.is_file());
@@ -341,10 +345,10 @@ pub fn find(word: &str, folder: &Path, more: &[String]) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// Of a file that is searched for the names of others.
+/// Maximum size of a file that is scanned for imports.
 const SCRIPT_MOST: u64 = 1 << 20;
 
-/// Without `.` and `..`.
+/// Appends `path` to a directory, resolving `.` and `..` lexically.
 pub fn join(folder: &Path, path: &Path) -> PathBuf {
     let mut whole = folder.to_owned();
     for part in path.components() {
@@ -359,7 +363,7 @@ pub fn join(folder: &Path, path: &Path) -> PathBuf {
     whole
 }
 
-/// Adds what scripts probably load: source files whose name, folder or relative path they mention.
+/// Adds the files that scripts probably import: source files whose name, directory or relative path they mention.
 pub fn add_imports(files: &mut Vec<PathBuf>) {
     const SOURCES: [&str; 8] = ["py", "rb", "js", "mjs", "lua", "pl", "pm", "sh"];
     let is_source = |path: &Path| {

@@ -1,7 +1,6 @@
-//! The protocol of Redis, Valkey and their kin (RESP, version 2): one command, one reply.
+//! A minimal client for the protocol of Redis and compatible stores such as Valkey (RESP2): one command, one reply.
 //!
-//! Our own rather than a client library: those repeat requests and follow redirects by themselves, and both hide what a
-//! test has to see.
+//! Client libraries are avoided because they retry requests and follow redirects, which hides what a test must observe.
 
 use super::answer::ServerAnswer;
 use crate::request::{Failure, connect, within};
@@ -12,7 +11,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 
-/// Of one text in a reply, and of replies within replies.
+/// Limits on a reply: the size of a string, the length of an array, and the nesting depth.
 const MOST_BYTES: usize = 64 << 20;
 const MOST_ITEMS: usize = 1 << 20;
 const DEEPEST: usize = 8;
@@ -22,8 +21,8 @@ pub struct Connection(BufStream<TcpStream>);
 /// A value, or the text of an error reply.
 type Reply = Result<Value, String>;
 
-/// Sends a command on the kept connection, or on a new one. After anything but a whole reply none is kept: what comes
-/// late must not be taken for the reply to another command.
+/// Sends a command on the cached connection, or on a new one. The connection is kept only after a complete reply, so
+/// that a late reply is never attributed to another command.
 pub async fn ask(
     kept: &mut Option<Connection>,
     server: SocketAddr,
@@ -59,7 +58,7 @@ impl Connection {
                     io::ErrorKind::UnexpectedEof,
                     "the server closed the connection",
                 ),
-                false => bad("a line without an end"),
+                false => bad("an unterminated line"),
             })?;
         let line = String::from_utf8_lossy(line);
         let kind = line.chars().next().unwrap_or(' ');
@@ -71,7 +70,7 @@ impl Connection {
             ':' => length()?.into(),
             '$' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
-                Ok(length) if length > MOST_BYTES => return Err(bad("a text of that size")),
+                Ok(length) if length > MOST_BYTES => return Err(bad("an oversized string")),
                 Ok(length) => {
                     let mut text = vec![0; length + 2];
                     self.0.read_exact(&mut text).await?;
@@ -82,7 +81,7 @@ impl Connection {
             '*' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
                 Ok(length) if length > MOST_ITEMS || depth >= DEEPEST => {
-                    return Err(bad("a reply of that size"));
+                    return Err(bad("an oversized or too deeply nested array"));
                 }
                 Ok(length) => {
                     let mut items = Vec::new();
@@ -102,7 +101,7 @@ fn bad(what: &str) -> io::Error {
     let start: String = what.chars().take(60).collect();
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("unexpected in a reply: {start:?}"),
+        format!("invalid Redis reply: {start:?}"),
     )
 }
 
@@ -123,7 +122,8 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(2);
 
-    /// What a server makes of a command whose reply is these bytes, after which it closes the connection.
+    /// Sends a command to a server that replies with these bytes and then closes. Returns the result, whether the
+    /// connection was kept, and the bytes that were sent.
     async fn answered(reply: &'static str) -> (Result<ServerAnswer, Failure>, bool, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = listener.local_addr().unwrap();
@@ -158,7 +158,7 @@ mod tests {
         for broken in ["", "$5\r\nab", "!what\r\n", "$99999999999\r\n"] {
             let (answer, kept, _) = answered(broken).await;
             assert!(matches!(answer, Err(Failure::Indefinite(_))), "{broken:?}");
-            assert!(!kept, "{broken:?}: what comes late is for nobody");
+            assert!(!kept, "{broken:?}: the connection must not be reused");
         }
     }
 }

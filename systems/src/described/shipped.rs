@@ -1,4 +1,4 @@
-//! The descriptions that come with this crate, and the client programs of those that need one.
+//! The built-in descriptions, and the client programs of those that need one.
 
 use super::Description;
 use crate::Result;
@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 struct Shipped {
-    /// Of the system.
+    /// The name of the system.
     name: &'static str,
     text: &'static str,
-    /// What its client program consists of.
+    /// The source files of its client program.
     files: &'static [(&'static str, &'static str)],
 }
 
@@ -23,7 +23,7 @@ macro_rules! shipped {
     };
 }
 
-/// In the order in which they are shown.
+/// The built-in descriptions, in display order.
 const ALL: [Shipped; 12] = [
     shipped!("etcd"),
     shipped!("rqlite"),
@@ -39,7 +39,7 @@ const ALL: [Shipped; 12] = [
     shipped!("flink", "flink.py", "FlinkJob.java"),
 ];
 
-/// All of them. That each can be read is for a test to say, once.
+/// Returns all built-in descriptions. Parse errors are ignored here, because a test checks that there are none.
 pub fn all() -> &'static [Description] {
     static READ: LazyLock<Vec<Description>> = LazyLock::new(|| {
         ALL.iter()
@@ -49,7 +49,7 @@ pub fn all() -> &'static [Description] {
     &READ
 }
 
-/// Each with its server program on this machine, or how to get it.
+/// Returns each system's name with its local server program, or with an error that says how to install it.
 pub fn installed() -> Vec<(&'static str, Result<PathBuf>)> {
     let all = all().iter();
     all.map(|description| (description.system.as_str(), store(description)))
@@ -152,7 +152,8 @@ mod tests {
         );
     }
 
-    /// A server of NATS that holds 1 and refuses a write with this code. Gives what its client subscribed to.
+    /// Runs a fake NATS server that holds the value 1 and rejects a write with `code`. Returns the subject that the
+    /// client subscribed to.
     fn nats(listener: &TcpListener, code: u32) -> String {
         let (stream, _) = listener.accept().unwrap();
         let say = |text: &str| {

@@ -1,4 +1,4 @@
-//! The section `snapshots` of a description, which helps the fault `lag`.
+//! The section `snapshots` of a description, which the fault `lag` uses to trigger and recognize snapshot transfers.
 
 use super::Described;
 use super::ask::Ask;
@@ -48,7 +48,7 @@ impl Section {
             .collect()
     }
 
-    /// Returns the path of a wrong field, and the problem.
+    /// Validates the section. An error holds the path of the invalid field and the problem.
     pub fn check(&self) -> std::result::Result<(), (&'static str, String)> {
         let stranded = self
             .stranded

@@ -1,4 +1,4 @@
-//! What a described server says of itself, in the words that all systems share.
+//! Builds a system-independent [`ServerStatus`] from the responses of a described server.
 
 use super::answer::{Place, ServerAnswer};
 use super::ask::Ask;
@@ -6,27 +6,27 @@ use super::template::Names;
 use crate::ServerStatus;
 use serde::Deserialize;
 
-/// What `tells` can name.
+/// A status field that a description can extract under `tells`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Told {
-    /// What servers call this server, where that is not its node's name.
+    /// The id that other servers use for this server, if it differs from the node's name.
     Id,
-    /// What this server calls the one that it follows.
+    /// The id of the leader that this server follows.
     Leader,
     Term,
     Commit,
     Applied,
-    /// First and last log index that are kept.
+    /// The first retained log index.
     FirstIndex,
     LastIndex,
-    /// Counted since the server started.
+    /// Number of snapshots installed since the server started.
     ImagesReceived,
     CheckpointsWritten,
     UptimeMs,
 }
 
-/// The status of one server, put together from its answers.
+/// The status of one server, assembled from its responses.
 #[derive(Clone, Debug, Default)]
 pub struct Words {
     pub status: ServerStatus,
@@ -34,7 +34,7 @@ pub struct Words {
 }
 
 impl Words {
-    /// Adds what one answer says.
+    /// Adds the fields of one response.
     pub fn add(&mut self, ask: &Ask, answer: &ServerAnswer, names: &dyn Names) {
         if let Some(leads) = &ask.leads {
             let role = match leads.hold(answer, names) {
@@ -60,7 +60,7 @@ impl Words {
             Told::Applied => status.applied = number(),
             Told::FirstIndex => status.first_index = number(),
             Told::LastIndex => status.last_index = number(),
-            // Other stores count from their start.
+            // Described stores count from the start of the process.
             Told::ImagesReceived => status.snapshots_installed = number(),
             Told::CheckpointsWritten => status.checkpoints_written = number(),
             Told::UptimeMs => status.uptime_ms = number().unwrap_or_default(),

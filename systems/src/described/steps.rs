@@ -105,7 +105,7 @@ impl Described {
             if !step.command.is_empty() {
                 let words = node.command(&step.command, path)?;
                 let shown = text::shown::short(&words.join(" "), MAX_SHOWN_CHARS).to_string();
-                // Not a `.log`, in which a tool that fails under a fault would be taken for a crash of the server.
+                // Not a `.log` file: a tool that fails during a fault would be mistaken for a server crash there.
                 let output = format!("{}.txt", path.split('.').next().unwrap_or(path));
                 let placed = node.placed(words, None)?;
                 node.run_logged(&placed, &shown, &output, timeout).await?;
@@ -130,7 +130,7 @@ impl Described {
         Ok(())
     }
 
-    /// Returns the servers that run, other than `except`, with the leader first.
+    /// Returns the running servers other than `except`, with the leader first.
     pub(super) async fn running_servers(&self, except: Option<&NodeId>) -> Result<Vec<OnNode>> {
         let env = self.deployment.env()?;
         let leader = self.leader(env.as_ref()).await;
@@ -140,7 +140,8 @@ impl Described {
         nodes.iter().map(|node| self.deployment.on(node)).collect()
     }
 
-    /// Performs a procedure about `target` on another server. It is repeated until it succeeds on one, or `timeout` is over.
+    /// Performs a procedure about `target` on another server. Retries until it succeeds on one of them or `timeout`
+    /// expires.
     pub(super) async fn perform_for(
         &self,
         target: &NodeId,
@@ -160,12 +161,13 @@ impl Described {
                     Err(error) => first_error = first_error.or(Some(error.into())),
                 }
             }
-            Err(first_error.unwrap_or_else(|| Error::Failed("no other server runs".into())))
+            Err(first_error.unwrap_or_else(|| Error::Failed("no other server is running".into())))
         };
         retry(path, timeout, attempt).await
     }
 
-    /// Performs a procedure on a node itself, with `{leader}` as another server that leads. It is repeated like [`Self::perform_for`].
+    /// Performs a procedure on the node itself, with `{leader}` set to the leader if that is another server. Retries
+    /// like [`Self::perform_for`].
     pub(super) async fn perform_on(
         &self,
         id: &NodeId,

@@ -1,4 +1,4 @@
-//! The operation `watch`: where its events are in an answer, and answers over HTTP that stay open, a message on each line.
+//! The operation `watch`: extracts events from responses, including streaming HTTP responses with one message per line.
 
 use super::answer::{Conditions, Place, ServerAnswer, plain};
 use super::ask::{Ask, Connections};
@@ -11,34 +11,35 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// A watch waits so long for its first event, and so long for more.
+/// How long a watch waits for its first event.
 const WAIT: Duration = Duration::from_millis(500);
+/// How long a watch waits for more events after the first.
 const LINGER: Duration = Duration::from_millis(1);
-/// Of a subscription: as long as the longest run.
+/// Timeout of a subscription, which is as long as the longest run.
 const LIFE: Duration = Duration::from_secs(86_400);
 const MESSAGE_MOST: usize = 16 << 20;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Events {
-    /// Their list in a message. The next three are of one element.
+    /// Selects the list of events in a message. The next three fields apply to one element of that list.
     each: Place,
     position: Place,
     value: Place,
     removed: Option<Conditions>,
-    /// In a message that says so: the first position that has not been compacted.
+    /// Selects the first position that has not been compacted, in a message that reports a compaction.
     compacted: Option<Place>,
 }
 
-/// An answer that has not ended.
+/// A streaming response that is still open.
 pub struct Subscription {
     response: reqwest::Response,
     unread: Vec<u8>,
-    /// The watch that it can serve next.
+    /// The watch operation that this stream can serve next.
     continues: Op,
 }
 
-/// The number with which the text at a place ends: `7` of `0-7` and of `stream/7`.
+/// Returns the number at the end of the selected string: `7` for both `0-7` and `stream/7`.
 fn number(place: &Place, event: &ServerAnswer) -> Result<i64, String> {
     let found = place.read(event)?;
     let text = plain(&found).unwrap_or_default();
@@ -46,7 +47,7 @@ fn number(place: &Place, event: &ServerAnswer) -> Result<i64, String> {
     let number = digits.and_then(|digits| digits.parse().ok());
     number.ok_or_else(|| {
         format!(
-            "{found} ends with no number, in the event {}",
+            "{found} does not end with a number, in the event {}",
             event.in_short()
         )
     })
@@ -81,7 +82,7 @@ impl Events {
         Ok(given)
     }
 
-    /// Performs a watch, with the open subscription if that goes on where the watch begins.
+    /// Performs a watch. The open subscription is reused if it continues at the position where the watch begins.
     pub(super) async fn watch(
         &self,
         (ask, op): (&Ask, &Op),
@@ -121,7 +122,7 @@ impl Events {
         while let Ok(message) = timeout_at(end, open.message()).await {
             let (message, is_last) = message?;
             given.extend(events(message)?);
-            // A store that tells of a compaction has cancelled the subscription.
+            // A store that reports a compaction has cancelled the subscription.
             if is_last || matches!(given.last(), Some((_, Value::Nil))) {
                 return Ok(Ret::Map(given.into()));
             }
@@ -138,14 +139,14 @@ impl Events {
 }
 
 impl Subscription {
-    /// The next line, and whether the answer ends with it. Nothing is lost if this is cancelled.
+    /// Returns the next line, and whether it is the last of the response. This method is cancel safe.
     async fn message(&mut self) -> Result<(ServerAnswer, bool), Failure> {
         let (length, is_last) = loop {
             if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
                 break (end + 1, false);
             }
             if self.unread.len() > MESSAGE_MOST {
-                return Err(Failure::definite("bad-answer: a line of more than 16 MiB"));
+                return Err(Failure::definite("bad-answer: a line is longer than 16 MiB"));
             }
             match self.response.chunk().await.map_err(classify)? {
                 Some(bytes) => self.unread.extend(bytes),
@@ -154,10 +155,10 @@ impl Subscription {
         };
         let text = String::from_utf8_lossy(self.unread.drain(..length).as_slice()).into_owned();
         let message = ServerAnswer::of_text(Some(self.response.status().as_u16()), text);
-        // To pass over it would look like a store that skips events.
+        // Ignoring the line would make it look as if the store had skipped events.
         if !message.text.trim().is_empty() && message.json().is_none() {
             return Err(Failure::definite(format!(
-                "bad-answer: a line that is no JSON: {}",
+                "bad-answer: a line is not JSON: {}",
                 message.in_short()
             )));
         }

@@ -1,7 +1,7 @@
-//! Texts with names in braces that stand for something else: `http://{addr:2379}/{key|url}`.
+//! Strings with placeholders in braces: `http://{addr:2379}/{key|url}`.
 //!
-//! `{name}` is replaced by what it stands for where the text is used, `{name:PORT}` by where that port is reached, and
-//! `{name|filter}` by its value in another form. `{{` and `}}` are braces.
+//! `{name}` expands to its value in the current context, `{name:PORT}` to the address at which that port is reached,
+//! and `{name|filter}` to the filtered value. `{{` and `}}` are literal braces.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -19,7 +19,7 @@ enum Piece {
     Name(Name),
 }
 
-/// A name in braces.
+/// A placeholder.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Name {
     pub name: String,
@@ -31,9 +31,9 @@ pub struct Name {
 enum Filter {
     Base64,
     Url,
-    /// In a JSON body: JSON itself, such as a number or `true`, instead of a text.
+    /// In a JSON body, inserts the value as raw JSON, such as a number or `true`, instead of as a string.
     Json,
-    /// Bytes as MiB, rounded up.
+    /// Converts bytes to MiB, rounding up.
     Mib,
 }
 
@@ -44,12 +44,12 @@ const FILTERS: [(&str, Filter); 4] = [
     ("mib", Filter::Mib),
 ];
 
-/// What names stand for.
+/// Resolves placeholders to their values.
 pub trait Names: Sync {
-    /// Nothing where it has no value, as a register that was never written.
+    /// Returns `None` if the placeholder has no value, as for a register that was never written.
     fn value(&self, name: &Name) -> Option<Cow<'_, str>>;
 
-    /// The same for a function that adds names of its own.
+    /// Like [`Self::value`], but returns an owned string, for closures that add placeholders of their own.
     fn owned(&self, name: &Name) -> Option<String> {
         self.value(name).map(Cow::into_owned)
     }
@@ -61,16 +61,16 @@ impl<F: Fn(&Name) -> Option<String> + Sync> Names for F {
     }
 }
 
-/// The words of a command, with every name replaced.
+/// Expands all placeholders in the words of a command.
 pub(super) fn fill_all(words: &[Template], names: &dyn Names) -> Result<Vec<String>, String> {
     words.iter().map(|word| word.fill(names)).collect()
 }
 
-/// What is certain of a text before any name has a value.
+/// A function that validates a placeholder before any values are known.
 pub type Check<'a> = &'a dyn Fn(&Name) -> Result<(), String>;
 
 impl Template {
-    /// Checks every name in it.
+    /// Validates every placeholder.
     pub fn check(&self, check: Check<'_>) -> Result<(), String> {
         self.names().try_for_each(check)
     }
@@ -82,7 +82,7 @@ impl Template {
         })
     }
 
-    /// The text with every name replaced; an error names the one that has no value.
+    /// Expands all placeholders. An error names the one that has no value.
     pub fn fill(&self, names: &dyn Names) -> Result<String, String> {
         let mut text = String::new();
         for piece in &self.0 {
@@ -94,12 +94,12 @@ impl Template {
         Ok(text)
     }
 
-    /// The text, if it has no names.
+    /// Returns the text if it has no placeholders.
     pub(super) fn literal(&self) -> Option<String> {
         self.fill(&|_: &Name| None).ok()
     }
 
-    /// The text as a value of a JSON body.
+    /// Expands the template into a value of a JSON body.
     pub fn fill_json(&self, names: &dyn Names) -> Result<serde_json::Value, String> {
         let text = self.fill(names)?;
         let is_json = matches!(self.0.as_slice(),
@@ -150,7 +150,7 @@ impl FromStr for Template {
             }
             let inside = from.strip_prefix('{').and_then(|from| from.split_once('}'));
             let (inside, after) = inside.ok_or_else(|| {
-                format!("{text:?}: a brace without its other half; a brace itself is written twice")
+                format!("{text:?}: unmatched brace; double a brace to use it literally")
             })?;
             if !plain.is_empty() {
                 pieces.push(Piece::Text(std::mem::take(&mut plain)));
@@ -177,13 +177,13 @@ impl FromStr for Name {
             Some((name, port)) => {
                 let port = port
                     .parse()
-                    .map_err(|_| format!("`{{{text}}}`: {port:?} is no port"))?;
+                    .map_err(|_| format!("`{{{text}}}`: {port:?} is not a port"))?;
                 (name, Some(port))
             }
         };
         if name.is_empty() {
             return Err(format!(
-                "`{{{text}}}` has no name; a brace itself is written twice"
+                "`{{{text}}}` has no name; double a brace to use it literally"
             ));
         }
         let filters = look_up(parts, "filter", &FILTERS);
@@ -195,7 +195,7 @@ impl FromStr for Name {
     }
 }
 
-/// What a table has for each of these words; an error lists the known ones.
+/// Looks up each word in a table. An error lists the known words.
 pub(super) fn look_up<'w, T: Copy>(
     words: impl Iterator<Item = &'w str>,
     what: &str,
@@ -216,12 +216,12 @@ impl<'de> Deserialize<'de> for Template {
             type Value = Template;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text")
+                f.write_str("a string")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Template, E> {
                 text.parse().map_err(E::custom)
             }
-            // YAML takes `6379` and `yes` for something else than text; here they are what was written.
+            // YAML parses scalars such as `6379` and `true` as numbers and booleans. Convert them back to text.
             fn visit_i64<E: de::Error>(self, number: i64) -> Result<Template, E> {
                 self.visit_str(&number.to_string())
             }
@@ -281,14 +281,14 @@ mod tests {
         assert!(
             filled("{key")
                 .unwrap_err()
-                .contains("without its other half")
+                .contains("unmatched brace")
         );
-        assert!(filled("a}").unwrap_err().contains("without its other half"));
+        assert!(filled("a}").unwrap_err().contains("unmatched brace"));
         assert!(filled("{}").unwrap_err().contains("has no name"));
         assert!(
             filled("{addr:http}")
                 .unwrap_err()
-                .contains("\"http\" is no port")
+                .contains("\"http\" is not a port")
         );
     }
 

@@ -16,11 +16,11 @@ fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
         ),
         (
             "operations: {read: {get: '/{kei}'}}",
-            "`{kei}` means nothing here; did you mean `key`?",
+            "`{kei}` is not defined here; did you mean `key`?",
         ),
         (
             "operations: {read: {value: json}}",
-            "it says no request: one of get, post",
+            "no request is given; use one of get, post",
         ),
         (
             "operations: {read: {get: /, put: /}}",
@@ -28,7 +28,7 @@ fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
         ),
         (
             "operations: {read: {get: /, ok: {code: 200}}}",
-            "`code` is no place in an answer",
+            "`code` is not a response selector",
         ),
         (
             "settings: {x: {default: 5, to: 4, help: h}}",
@@ -36,7 +36,7 @@ fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
         ),
         (
             "",
-            "operations: requests for operations are needed, or a client program",
+            "operations: define a request for each operation, or a client program",
         ),
     ];
     for (rest, expected) in wrong {
@@ -50,7 +50,7 @@ fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
         "{error}"
     );
     let place = refusal("system: a\nport: 80\nserver: {start: [a, '{text}']}\n");
-    assert!(place.contains("`{text}` means nothing here"), "{place}");
+    assert!(place.contains("`{text}` is not defined here"), "{place}");
     let error = refusal("system: a\nport: 80\nserver: {start: []}\n");
     assert!(error.starts_with("my.yaml:3:"), "{error}");
 }

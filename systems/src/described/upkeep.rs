@@ -1,4 +1,4 @@
-//! What operators do regularly to keep a store in shape: compaction, defragmentation, vacuum.
+//! Routine maintenance tasks (the section `upkeep`), such as compaction, defragmentation and vacuum.
 
 use super::ask::{Ask, Several};
 use super::description::Within;
@@ -11,18 +11,18 @@ use std::time::Duration;
 /// Minimum timeout of one step.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// One task.
+/// One maintenance task.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Upkeep {
-    /// Without it, the task is done only by the fault `maintenance`.
+    /// The interval between runs of the task. If unset, only the fault `maintenance` runs it.
     pub every: Option<Within>,
     #[serde(default)]
     pub servers: Where,
-    /// One after the other; `{value}` is what the one before has read.
+    /// Requests to send in order. `{value}` is the value that the previous request read.
     #[serde(default)]
     pub requests: Several<Ask>,
-    /// Runs on the node, after the requests.
+    /// A command to run on the node after the requests.
     #[serde(default)]
     pub command: Vec<Template>,
 }
@@ -30,23 +30,23 @@ pub struct Upkeep {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Where {
-    /// On the first server where it succeeds.
+    /// Runs on the first server where it succeeds.
     #[default]
     One,
-    /// On all, one at a time.
+    /// Runs on all servers, one at a time.
     Each,
 }
 
 impl Upkeep {
     pub(super) fn check(&self, known: Check<'_>) -> std::result::Result<(), String> {
         if self.requests.0.is_empty() && self.command.is_empty() {
-            return Err("`requests` or a `command` are needed".into());
+            return Err("`requests` or a `command` is needed".into());
         }
         if self
             .every
             .is_some_and(|every| every.0 < Duration::from_secs(1))
         {
-            return Err("`every` must be 1s at least".into());
+            return Err("`every` must be at least 1s".into());
         }
         steps::check(&self.requests.0, known)?;
         self.command.iter().try_for_each(|word| word.check(known))
@@ -86,7 +86,7 @@ mod tests {
                 "upkeep: {sweep: {every: 5s}}",
                 "upkeep.sweep: `requests` or",
             ),
-            ("upkeep: {sweep: {every: 0s, command: [a]}}", "1s at least"),
+            ("upkeep: {sweep: {every: 0s, command: [a]}}", "at least 1s"),
             (
                 "upkeep: {sweep: {every: 5s, requests: {get: '/{value}'}}}",
                 "needs a request before it",

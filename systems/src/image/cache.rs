@@ -1,4 +1,5 @@
-//! Unpacked images in `~/.cache/shakedown/images`: a folder for each, and a note for each source of which one it gave.
+//! The cache of unpacked images in `~/.cache/shakedown/images`. It holds one directory per image, and one record per
+//! source that names the image it resolved to.
 
 use super::manifest::{self, Manifest, Store};
 use super::registry::Registry;
@@ -15,7 +16,7 @@ const CONFIGURATION: &str = "config.json";
 
 #[derive(Serialize, Deserialize)]
 struct Note {
-    /// Of the source's files when they were read.
+    /// Fingerprint of the source's files when they were read.
     stamp: Option<String>,
     id: String,
     digest: Option<String>,
@@ -30,12 +31,13 @@ struct Configuration {
 
 #[derive(Deserialize)]
 struct Layers {
-    /// Their digests when they are not compressed.
+    /// The digests of the uncompressed layers.
     diff_ids: Vec<String>,
 }
 
 impl Image {
-    /// From the cache, to which it is added if it is new or its files have changed. `tell` hears of what takes long.
+    /// Opens an image from the cache, adding it first if it is new or its files have changed. The callback receives
+    /// progress messages.
     pub fn open(source: &Source, tell: &(dyn Fn(&str) + Sync)) -> io::Result<Self> {
         let stamp = source
             .path()
@@ -48,7 +50,7 @@ impl Image {
         ));
         let lock = File::create(name.with_extension("lock")).map_err(at(&cache))?;
         if lock.try_lock().is_err() {
-            tell("waiting for another shakedown that reads it");
+            tell("waiting for another shakedown process to finish reading it");
             lock.lock()?;
         }
         let noted = fs::read(&name)
@@ -64,7 +66,7 @@ impl Image {
         fs::create_dir(&work)?;
         // This outlives a failed pull, so that the next one resumes.
         let downloads = name.with_extension("downloads");
-        // A pull has a runtime of its own, which can't be on a thread of the caller's.
+        // A pull has its own tokio runtime, which cannot run on one of the caller's threads.
         let added = std::thread::scope(|scope| {
             scope
                 .spawn(|| add(source, &cache, &work, &downloads, tell))
@@ -76,7 +78,7 @@ impl Image {
         let note = Note { stamp, id, digest };
         fs::write(&name, serde_json::to_vec(&note)?)?;
         let image = Self::cached(&cache, &note)?;
-        // Each new build of an image takes the place of the last, unless a run uses that.
+        // A new build of an image replaces the previous one, unless a run is still using it.
         if let Some(old) = noted.map(|old| cache.join(old.id))
             && let Ok(used) = File::open(old.join(CONFIGURATION))
             && used.try_lock().is_ok()
@@ -117,14 +119,14 @@ fn folder() -> io::Result<PathBuf> {
         .create(&folder);
     made.map_err(|error| {
         io::Error::other(format!(
-            "{}: {error}; XDG_CACHE_HOME names another place for images",
+            "{}: {error}; set XDG_CACHE_HOME to cache images elsewhere",
             folder.display()
         ))
     })?;
     Ok(folder)
 }
 
-/// Returns its id and its digest.
+/// Adds an image to the cache, and returns its id and digest.
 fn add(
     source: &Source,
     cache: &Path,
@@ -135,7 +137,7 @@ fn add(
     let (store, manifest): (Box<dyn Store + '_>, Manifest) = match source {
         Source::Folder(path) if !path.is_dir() => {
             return Err(io::Error::other(
-                "it is no folder; an archive is named by `image`",
+                "it is not a directory; use `image` for an archive",
             ));
         }
         Source::Folder(path) => {
@@ -159,7 +161,7 @@ fn add(
                     |error| {
                         let error = error.to_string();
                         io::Error::other(format!(
-                            "it can't be unpacked as a tar archive (plain, gzip or zstd): {}",
+                            "it cannot be unpacked as a tar archive (plain, gzip or zstd): {}",
                             text::shown::short(&error, 160)
                         ))
                     },
@@ -185,19 +187,19 @@ fn add(
     let count = manifest.layers.len();
     if digests.len() != count {
         return Err(io::Error::other(format!(
-            "it has {count} layers, and its configuration names {}",
+            "it has {count} layers, but its configuration lists {}",
             digests.len()
         )));
     }
     let id = keep(&configuration, cache, work, |root| {
         for (number, (layer, digest)) in (1..).zip(manifest.layers.iter().zip(&digests)) {
             tell(&format!(
-                "layer {number} of {count}, to {}",
+                "unpacking layer {number} of {count} to {}",
                 cache.display()
             ));
             let unpack = || {
                 let mut content = Hashed::new(tree::decompressed(store.blob(layer)?)?);
-                // `umoci insert` leaves out the zeros at the end.
+                // `umoci insert` omits the zero blocks at the end of the tar archive.
                 tree::unpack(&mut content.by_ref().chain(io::repeat(0).take(1024)), root)?;
                 manifest::verify(&content.sha256(), digest)
             };
@@ -208,7 +210,7 @@ fn add(
     Ok((id, manifest.digest))
 }
 
-/// Has the root folder of an image filled, unless the cache has it; its id.
+/// Calls `fill` to populate the root directory of an image, unless the image is already cached. Returns its id.
 fn keep(
     configuration: &[u8],
     cache: &Path,
@@ -221,7 +223,7 @@ fn keep(
         fs::create_dir_all(new.join("root"))?;
         fill(&new.join("root"))?;
         fs::write(new.join(CONFIGURATION), configuration)?;
-        // Another source of the same image may have been faster.
+        // Another source may have added the same image in the meantime.
         if let Err(error) = fs::rename(new, &kept)
             && !kept.exists()
         {

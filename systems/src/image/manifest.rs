@@ -1,4 +1,4 @@
-//! Which configuration and layers make an image, in the formats of OCI and of `docker save`.
+//! Finds the configuration and layers of an image, in the OCI and `docker save` formats.
 
 use super::processor;
 use serde::Deserialize;
@@ -11,10 +11,10 @@ use testbed::content::sha256;
 use testbed::tree::{at, resolve};
 
 const DOCUMENT_MOST: u64 = 16 << 20;
-/// Of indexes within indexes.
+/// Maximum nesting depth of image indexes.
 const DEPTH_MOST: usize = 4;
 
-/// Where the parts of images are, by digest or name.
+/// Provides the blobs and manifests of images, by digest or name.
 pub trait Store {
     fn blob(&self, name: &str) -> io::Result<File>;
     fn manifest(&self, name: &str) -> io::Result<File> {
@@ -29,7 +29,7 @@ impl Store for PathBuf {
     }
 }
 
-/// The names of an image's parts. Read as `docker save` writes it.
+/// The names of an image's configuration and layers. Deserializes from the `docker save` format.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Manifest {
@@ -41,7 +41,7 @@ pub struct Manifest {
     pub digest: Option<String>,
 }
 
-/// An index of manifests, or one of them.
+/// Either an OCI index or an OCI manifest.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Oci {
@@ -64,7 +64,7 @@ struct Platform {
     architecture: String,
 }
 
-/// Of the image with this tag in a folder, or of the only one.
+/// Returns the manifest of the saved image with this tag, or of the only image in the directory.
 pub fn saved(folder: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
     let read = |name| document(folder.blob(name)?, name);
     let has = |name| Path::join(folder, name).exists();
@@ -74,7 +74,7 @@ pub fn saved(folder: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
     }
     if !has("index.json") {
         return Err(io::Error::other(
-            "it has neither the manifest.json of `docker save` nor the index.json of an OCI layout; a folder of plain files is named by `root`",
+            "it has neither the manifest.json of `docker save` nor the index.json of an OCI layout; use `root` for a directory of plain files",
         ));
     }
     let index: Oci = parse(&read("index.json")?, "index.json")?;
@@ -108,12 +108,13 @@ fn tagged<T>(
     match all.len() {
         1 => Ok(all.remove(0)),
         _ => Err(io::Error::other(format!(
-            "name one of its images as PATH:TAG; it has: {known}"
+            "select one of its images with PATH:TAG; it has: {known}"
         ))),
     }
 }
 
-/// The one for this processor, or else the first for Linux, which other machines may run.
+/// Returns the manifest for this CPU architecture, or else the first one for Linux, which remote machines may be able
+/// to run.
 fn for_this_machine(all: Vec<Descriptor>) -> io::Result<Descriptor> {
     let for_linux = all.into_iter().filter(|one| {
         one.platform
@@ -124,11 +125,11 @@ fn for_this_machine(all: Vec<Descriptor>) -> io::Result<Descriptor> {
         |platform: &Platform| processor(&platform.architecture) != std::env::consts::ARCH;
     let best = for_linux.min_by_key(|one| one.platform.as_ref().is_some_and(is_foreign));
     best.ok_or_else(|| {
-        io::Error::other("it has no image for Linux in the format of OCI or of Docker's schema 2")
+        io::Error::other("it has no Linux image in the OCI or Docker schema 2 format")
     })
 }
 
-/// From a tag or a digest through indexes to a manifest.
+/// Resolves a tag or a digest to a manifest, following indexes.
 pub fn follow(store: &dyn Store, reference: &str) -> io::Result<Manifest> {
     let (mut reference, mut digest) = (reference.to_owned(), None);
     for _ in 0..DEPTH_MOST {
@@ -145,10 +146,10 @@ pub fn follow(store: &dyn Store, reference: &str) -> io::Result<Manifest> {
         }
         reference = for_this_machine(found.manifests)?.digest;
     }
-    Err(io::Error::other("its indexes lead to no manifest"))
+    Err(io::Error::other("its indexes are nested too deeply to reach a manifest"))
 }
 
-/// A small file, held against its name if that is a digest.
+/// Reads a small file, and verifies its hash if `name` is a digest.
 pub fn document(file: File, name: &str) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(DOCUMENT_MOST).read_to_end(&mut bytes)?;
@@ -162,12 +163,12 @@ pub fn verify(sha256: &str, digest: &str) -> io::Result<()> {
     match digest.strip_prefix("sha256:") == Some(sha256) {
         true => Ok(()),
         false => Err(io::Error::other(format!(
-            "it is damaged: what should be {digest} is sha256:{sha256}"
+            "it is corrupt: expected {digest}, got sha256:{sha256}"
         ))),
     }
 }
 
 pub fn parse<T: DeserializeOwned>(bytes: &[u8], what: &str) -> io::Result<T> {
     serde_json::from_slice(bytes)
-        .map_err(|error| io::Error::other(format!("its {what} can't be read: {error}")))
+        .map_err(|error| io::Error::other(format!("its {what} cannot be parsed: {error}")))
 }

@@ -1,7 +1,7 @@
-//! Container images: read from an archive, a folder or a registry, and kept unpacked in the user's cache.
+//! Container images, which are read from an archive, a directory or a registry and kept unpacked in the user's cache.
 //!
-//! `manifest` finds the parts of an image, `registry` pulls them, `cache` keeps what they come to. Programs are run in it by
-//! [`testbed::container`].
+//! `manifest` finds the layers of an image, `registry` pulls them, and `cache` stores the unpacked result.
+//! [`testbed::container`] runs programs in it.
 
 mod cache;
 mod manifest;
@@ -14,38 +14,39 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use testbed::tree::resolve;
 
-/// Of an image that names none.
+/// The `PATH` of an image that does not set one.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// Processors that images call otherwise than Linux does.
+/// CPU architectures whose OCI name differs from their Linux name.
 const PROCESSORS: [(&str, &str); 2] = [("amd64", "x86_64"), ("arm64", "aarch64")];
 
 /// Where an image comes from.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Source {
-    /// An archive or an OCI layout, and which of its images.
+    /// An archive or an OCI layout, with an optional tag that selects one of its images.
     Saved(PathBuf, Option<String>),
     Registry(String),
-    /// A root folder as it is.
+    /// A directory that is used as the root file system.
     Folder(PathBuf),
 }
 
-/// An image that is unpacked.
+/// An unpacked image.
 pub struct Image {
-    /// The hash of its configuration, which names all its files by theirs: the same however it came here.
+    /// The hash of the configuration, which includes the hashes of all layers. It does not depend on the image's
+    /// source.
     pub id: String,
-    /// That of its manifest, by which registries know it.
+    /// The manifest digest, by which registries identify the image.
     pub digest: Option<String>,
     pub root: PathBuf,
     /// The file whose hash is the id.
     pub configuration: PathBuf,
-    /// As `uname -m` says it.
+    /// The CPU architecture, as `uname -m` prints it.
     pub processor: Option<String>,
     pub defaults: Defaults,
-    /// Locked, so that it stays in the cache.
+    /// Holds a shared lock that keeps the image in the cache.
     _used: File,
 }
 
-/// How an image wants to be run. Tools write `null` for what it does not say.
+/// The run configuration of an image. Tools write `null` for unset fields.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Defaults {
@@ -58,7 +59,8 @@ pub struct Defaults {
 }
 
 impl Source {
-    /// What `image:` means in a description of this folder. What looks like a path is never asked of a registry.
+    /// Interprets the `image:` field of a description in the given directory. A name that looks like a path is never
+    /// sent to a registry.
     pub fn of(name: &str, folder: &Path) -> Self {
         let (path, tag) = match name.split_once(':') {
             Some((path, tag)) if !folder.join(name).exists() => (path, Some(tag.to_owned())),
@@ -84,7 +86,7 @@ impl Source {
 }
 
 impl Defaults {
-    /// The entry point, and after it `words` or else the image's own.
+    /// Returns the entry point followed by the given arguments, or by the image's default command if there are none.
     pub fn command(&self, entrypoint: Option<Vec<String>>, mut words: Vec<String>) -> Vec<String> {
         if let Some(entrypoint) = entrypoint {
             return [entrypoint, words].concat();
@@ -96,7 +98,7 @@ impl Defaults {
             (None, Some(first)) if first.starts_with('-') => {
                 entrypoint.extend(own.into_iter().take(1))
             }
-            // As a description for an installed program has it.
+            // The description repeats the program's name, as it would for an installed program.
             (Some(program), Some(first)) if Path::new(program).ends_with(first) => {
                 drop(words.remove(0))
             }
@@ -121,7 +123,7 @@ impl Defaults {
 }
 
 impl Image {
-    /// The file of a program, looked for in these folders of the image.
+    /// Locates a program in the image. `path` is a colon-separated list of directories.
     pub fn find(&self, word: &str, path: &str) -> Option<PathBuf> {
         let folders = match word.contains('/') {
             true => self.defaults.working_dir.as_deref().unwrap_or_default(),
@@ -135,7 +137,8 @@ impl Image {
             .find(|file| file.is_file())
     }
 
-    /// User, group and home folder. Nobody can become another user in it, so an entry point that would is spared that.
+    /// Returns the user id, group id and home directory. Switching users is impossible in the container, so an entry
+    /// point that would drop root starts as an unprivileged user instead.
     pub fn user(&self, ordinary: bool) -> io::Result<((u32, u32), String)> {
         let named = self
             .defaults
@@ -155,7 +158,7 @@ impl Image {
         Ok(((uid, gid), fields.get(5).cloned().unwrap_or("/".into())))
     }
 
-    /// The number of a user or group, and its line if it has one.
+    /// Returns the id of a user or group, and the fields of its line in `file`, if it has one.
     fn account(&self, file: &str, name: &str) -> io::Result<(u32, Vec<String>)> {
         let name = if name == "root" { "0" } else { name };
         let text = fs::read_to_string(resolve(&self.root, Path::new(file))?).unwrap_or_default();
@@ -167,12 +170,12 @@ impl Image {
             .unwrap_or_default();
         let number = fields.get(2).map_or(name, String::as_str).parse();
         let number = number.map_err(|_| {
-            io::Error::other(format!("it runs as `{name}`, who is not in its {file}"))
+            io::Error::other(format!("it runs as `{name}`, which is not in its {file}"))
         })?;
         Ok((number, fields))
     }
 
-    /// Whether its entry point is a script that changes to another user when it is started as root.
+    /// Returns whether the entry point is a script that switches to another user when it is started as root.
     fn leaves_root(&self) -> bool {
         let words = self.defaults.entrypoint.iter().flatten();
         let files =
@@ -186,7 +189,7 @@ impl Image {
     }
 }
 
-/// As Linux calls it.
+/// Converts an OCI architecture name to its Linux name.
 fn processor(architecture: &str) -> &str {
     let known = PROCESSORS.iter().find(|(name, _)| *name == architecture);
     known.map_or(architecture, |(_, processor)| processor)

@@ -1,4 +1,4 @@
-//! One client, known to the nodes by a name of its own.
+//! A Maelstrom client, which identifies itself to the nodes by a unique name.
 
 use super::Workload;
 use crate::request::{CONNECT_LIMIT, Failure, connect, within};
@@ -17,7 +17,8 @@ pub struct MaelstromClient {
     connection: Option<Connection>,
 }
 
-/// After an answer that did not come, a client goes on under another name: a late one then reaches nobody.
+/// A connection with its client name. After a timeout the client reconnects under a new name, so a late response is
+/// dropped.
 struct Connection {
     name: String,
     stream: BufReader<TcpStream>,
@@ -33,7 +34,8 @@ impl MaelstromClient {
         }
     }
 
-    /// The body of the answer. `said` gets what is sent.
+    /// Sends the request for an operation, and returns the body of the response. The request is also appended to
+    /// `transcript`.
     async fn ask(
         &mut self,
         op: &Op,

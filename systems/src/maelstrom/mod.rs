@@ -1,8 +1,8 @@
 //! Servers that speak [Maelstrom](https://github.com/jepsen-io/maelstrom)'s protocol: any program that reads messages from
-//! its standard input and writes messages to its standard output, one JSON object a line.
+//! its standard input and writes messages to its standard output, one JSON object per line.
 //!
-//! [`node`] puts such a program on the network of its node, so that all faults are those of other servers. The protocol's
-//! workloads are those of [`Workload`]; `client` asks for their operations.
+//! [`node`] connects such a program to the network of its node, so that the same faults apply as for other servers.
+//! [`Workload`] lists the supported Maelstrom workloads, and `client` sends their operations.
 
 pub(crate) mod client;
 pub mod node;
@@ -13,16 +13,16 @@ use checker::{Op, Outcome, Reason, Ret, store};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-/// How `shakedown` is told to be [`node`], and the path by which a process starts itself again.
+/// The `shakedown` subcommand that runs [`node`], and the path with which a process re-executes itself.
 pub const CARRIED: (&str, &str) = ("maelstrom-node", "/proc/self/exe");
 
-/// Where a node takes messages, from clients and from other nodes.
+/// The port on which a node receives messages from clients and from other nodes.
 pub const PORT: u16 = 7000;
-/// Errors by which nothing was done and nothing will be.
+/// Maelstrom error codes that mean that the request did not take effect and never will.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 const NO_SUCH_KEY: i64 = 20;
 
-/// What the program was written for.
+/// The Maelstrom workload that the program implements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
@@ -33,7 +33,7 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// The body of the request for an operation; nothing where the workload has none.
+    /// Returns the request body for an operation, or `None` if the workload does not support it.
     pub(crate) fn request(self, op: &Op) -> Option<Json> {
         let asked = format!("{{{}}}", single::asked(op));
         let asked: Json = serde_json::from_str(&asked).ok()?;
@@ -60,7 +60,7 @@ impl Workload {
         }
     }
 
-    /// What the body of an answer says of the operation.
+    /// Converts a response body to the outcome of the operation.
     pub(crate) fn outcome(self, op: &Op, answer: &Json) -> Outcome {
         let kind = answer["type"].as_str().unwrap_or_default();
         if kind == "error" {
@@ -75,7 +75,7 @@ impl Workload {
         let given = match self {
             Self::LinKv => answer["value"].clone(),
             Self::TxnListAppend | Self::TxnRwRegister => answer["txn"].clone(),
-            // Any JSON will do for an id.
+            // An id can be any JSON value.
             Self::UniqueIds => match &answer["id"] {
                 id @ (Json::Number(_) | Json::String(_)) => id.clone(),
                 id => id.to_string().into(),

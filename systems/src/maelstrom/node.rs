@@ -1,9 +1,9 @@
-//! A node's program on the network: what it writes to its standard output is sent to whom it is for, and what is sent to
-//! it arrives on its standard input.
+//! Connects a Maelstrom program to the network. Messages on its standard output are routed to their destination, and
+//! messages for it are written to its standard input.
 //!
-//! A client is connected to one node. Where that hands a request on to another node, the answer comes back by the same way.
-//! Each node connects to every other by a link of its own. As in Maelstrom, messages may be lost: those for a node that
-//! can't be reached, or that takes nothing for a second, are dropped.
+//! A client is connected to one node. If that node forwards a request to another node, the response returns along the
+//! same path. Each node opens its own connection to every other node. As in Maelstrom, messages may be lost: they are
+//! dropped if the destination is unreachable or accepts no data for a second.
 
 use nix::fcntl::OFlag;
 use nix::unistd::pipe2;
@@ -21,37 +21,37 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// For the program's answer to `init`.
+/// Timeout for the program's response to `init`.
 const INIT_LIMIT: Duration = Duration::from_secs(10);
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
-/// Until a link that carries nothing is given up, with what waits for it.
+/// A link that makes no progress for this long is closed, and its queued messages are dropped.
 const STUCK: Duration = Duration::from_secs(1);
-/// Messages that wait for one receiver.
+/// Maximum number of queued messages per destination.
 const QUEUE: usize = 10_000;
 
 #[derive(Clone, Debug)]
 pub struct Node {
     pub name: String,
     pub listen: SocketAddr,
-    /// The other nodes, and where this one reaches them.
+    /// The other nodes, with the addresses at which this node reaches them.
     pub peers: Vec<(String, SocketAddr)>,
     pub program: Vec<String>,
 }
 
-/// Who can be sent something.
+/// Routes messages to the program, to peers and to clients.
 struct Switch {
     name: String,
     program: SyncSender<String>,
     peers: HashMap<String, SyncSender<String>>,
-    /// By the connection that their last request came from.
+    /// For each client, the connection that its last request arrived on.
     clients: Mutex<HashMap<String, Arc<TcpStream>>>,
 }
 
 impl Node {
-    /// Runs until the program ends, and returns its exit code.
+    /// Runs until the program exits, and returns its exit code.
     pub fn run(self) -> io::Result<i32> {
-        // Each read of the program gets one line: many look whether there is input, read a line of it, and leave what else
-        // they were given in a buffer until more comes.
+        // A packet-mode pipe gives the program one line per read. Many programs poll for input, read one line, and
+        // leave the rest in their buffer until more input arrives.
         let (read_end, input) = pipe2(OFlag::O_DIRECT | OFlag::O_CLOEXEC)?;
         let mut input = File::from(input);
         let mut child = self.start(read_end)?;
@@ -60,7 +60,7 @@ impl Node {
         let (program, lines) = sync_channel::<String>(QUEUE);
         thread::spawn(move || {
             let mut lines = lines.into_iter();
-            // The program has ended when it fails.
+            // A failed write means that the program has exited.
             lines.try_for_each(|line| input.write_all((line + "\n").as_bytes()))
         });
         let mut links = Vec::new();
@@ -99,8 +99,8 @@ impl Node {
         let (program, args) = self
             .program
             .split_first()
-            .ok_or_else(|| io::Error::other("a program is needed"))?;
-        // It ends with this process, whatever ends that.
+            .ok_or_else(|| io::Error::other("no program is given"))?;
+        // The child is killed when this process exits, for whatever reason.
         let child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--", program])
             .args(args)
@@ -110,7 +110,7 @@ impl Node {
         child.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))
     }
 
-    /// Tells the program who it is, and waits until it has understood.
+    /// Sends `init` to the program, and waits for `init_ok`.
     fn initialize(&self, switch: &Switch, output: &mut BufReader<ChildStdout>) -> io::Result<()> {
         let mut names: Vec<&str> = self.peers.iter().map(|(name, _)| name.as_str()).collect();
         names.push(&self.name);
@@ -120,7 +120,7 @@ impl Node {
         switch.tell_program(&message);
         let (start, name) = (Instant::now(), self.name.clone());
         let (done, waiting) = sync_channel::<()>(1);
-        // Reading can't be given up, so this ends the whole process.
+        // The blocking read cannot be cancelled, so a timeout exits the whole process.
         thread::spawn(move || {
             if waiting.recv_timeout(INIT_LIMIT) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
                 eprintln!(
@@ -132,7 +132,7 @@ impl Node {
         loop {
             let message = read(output)?;
             let message = message
-                .ok_or_else(|| io::Error::other("the program ended before it answered `init`"))?;
+                .ok_or_else(|| io::Error::other("the program exited before it responded to `init`"))?;
             if message["body"]["type"] == "init_ok" {
                 eprintln!("{}: initialized after {:?}", self.name, start.elapsed());
                 drop(done);
@@ -143,7 +143,7 @@ impl Node {
     }
 }
 
-/// The next message; nothing when there will be none. A line that is none is shown, and left out.
+/// Returns the next message, or `None` at the end of the stream. Lines that are not messages are logged and skipped.
 fn read(output: &mut impl BufRead) -> io::Result<Option<Json>> {
     loop {
         let mut line = String::new();
@@ -155,14 +155,14 @@ fn read(output: &mut impl BufRead) -> io::Result<Option<Json>> {
                 return Ok(Some(message));
             }
             _ if line.trim().is_empty() => {}
-            _ => eprintln!("no message with `dest` and `body`: {}", line.trim_end()),
+            _ => eprintln!("ignoring a line that is not a message with `dest` and `body`: {}", line.trim_end()),
         }
     }
 }
 
 impl Switch {
     fn tell_program(&self, message: &Json) {
-        // It has ended when nobody takes it.
+        // Sending fails only if the program has exited.
         let _ = self.program.send(message.to_string());
     }
 
@@ -172,31 +172,32 @@ impl Switch {
             return self.tell_program(&message);
         }
         if let Some(peer) = self.peers.get(to) {
-            // A full queue loses it.
+            // The message is dropped if the queue is full.
             let _ = peer.try_send(message.to_string());
             return;
         }
         let client = self.clients.lock().get(to).cloned();
         match client {
-            // A client that is gone wants nothing.
+            // Ignore errors: the client may have disconnected.
             Some(client) => drop((&*client).write_all(format!("{message}\n").as_bytes())),
             None if to.starts_with('c') => {}
             None => self.refuse(&message, to),
         }
     }
 
-    /// There are no services such as Maelstrom's `lin-kv` and `seq-kv`.
+    /// Rejects a message to an unknown destination. Maelstrom's services, such as `lin-kv` and `seq-kv`, are not
+    /// provided.
     fn refuse(&self, message: &Json, to: &str) {
-        eprintln!("there is no `{to}` here: {message}");
-        let text = format!("there is no {to} here");
+        eprintln!("unknown destination `{to}`: {message}");
+        let text = format!("unknown destination {to}");
         let body = json!({"type": "error", "in_reply_to": message["body"]["msg_id"], "code": 10, "text": text});
         self.tell_program(&json!({"src": to, "dest": self.name, "body": body}));
     }
 
-    /// What a client or another node sends.
+    /// Passes the messages from a client or another node to the program.
     fn receive(&self, stream: TcpStream) {
         let stream = Arc::new(stream);
-        // Neither changes what arrives.
+        // Errors are ignored, because neither option affects what is received.
         let _ = stream.set_nodelay(true);
         let _ = stream.set_write_timeout(Some(STUCK));
         let mut lines = BufReader::new(&*stream);
@@ -214,7 +215,7 @@ impl Switch {
             .retain(|_, known| !Arc::ptr_eq(known, &stream));
     }
 
-    /// Carries messages to another node as long as there are any, and answers to clients back.
+    /// Forwards messages to another node until the channel closes, and routes that node's responses back to clients.
     fn link(self: &Arc<Self>, address: SocketAddr, messages: &Receiver<String>) {
         let mut stream: Option<TcpStream> = None;
         while let Ok(message) = messages.recv() {
@@ -246,7 +247,7 @@ fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, CONNECT_LIMIT)?;
     stream.set_nodelay(true)?;
     stream.set_write_timeout(Some(STUCK))?;
-    // Otherwise the kernel would send anew for minutes, ever more rarely, long after a cut has healed.
+    // Otherwise the kernel would retransmit with exponential backoff for minutes, long after a partition has healed.
     SockRef::from(&stream).set_tcp_user_timeout(Some(STUCK))?;
     Ok(stream)
 }

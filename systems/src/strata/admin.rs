@@ -1,8 +1,8 @@
-//! How the cluster is told to change: requests that only the leader takes.
+//! Leadership transfers and membership changes, which only the leader accepts.
 //!
-//! Whoever leads is looked up anew for every attempt, because the answer to "you don't lead" may be old by
-//! the time it is read. A change of the members that took effect is answered alike when it is asked for
-//! again, so it is repeated until it is answered; a hand-over is repeated only where it was refused.
+//! The leader is looked up again for every attempt, because a "not the leader" response may be stale by the time it is
+//! read. A membership change is idempotent, so it is retried until there is a response. A leadership transfer is
+//! retried only after a definite refusal.
 
 use super::Strata;
 use super::status::of_shard;
@@ -14,21 +14,22 @@ use strata::api::ApiError;
 use testbed::NodeId;
 use tokio::time::Instant;
 
-/// Between two attempts.
+/// Pause between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
-/// One attempt: a leader that has lost its majority answers nobody, while another may lead already.
+/// Timeout of one attempt. A leader that has lost its quorum never responds, and another server may already be the
+/// leader.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 const TRANSFER: &str = "/admin/transfer";
-/// Asked for twice is asked for once.
+/// Requests to this path are idempotent.
 const MEMBERS: &str = "/admin/members";
 
-/// Why an attempt came to nothing.
+/// Why an attempt failed.
 enum Refusal {
-    /// By its nature: asking again changes nothing.
+    /// The request is invalid, so retrying is pointless.
     Final,
-    /// It did not take effect.
+    /// The request did not take effect.
     Definite,
-    /// It may have, or may yet.
+    /// The request may have taken effect, or may still do so.
     Unknown,
 }
 
@@ -47,15 +48,15 @@ impl Admin for Strata {
         self.change_members("remove", id, limit).await
     }
 
-    /// Without an address: every server was started with its own way to each of the others, which are as
-    /// many as there are links that can be cut.
+    /// Sends no address: every server was started with its own address for each peer, so that links can be cut
+    /// individually.
     async fn add_member(&self, id: &NodeId, limit: Duration) -> Result<()> {
         self.change_members("add", id, limit).await
     }
 }
 
 impl Strata {
-    /// Asks the leader of one shard after the other.
+    /// Applies the change to each shard in turn.
     async fn change_members(&self, change: &str, id: &NodeId, limit: Duration) -> Result<()> {
         let body = json!({ change: { "id": self.seat(id)?.number } });
         let end = Instant::now() + limit;
@@ -65,7 +66,7 @@ impl Strata {
         Ok(())
     }
 
-    /// Asks whoever leads this shard, again and again until `end`.
+    /// Sends a request to the leader of a shard, retrying until `end`.
     async fn administer(
         &self,
         path: &str,
@@ -95,7 +96,7 @@ impl Strata {
         }
     }
 
-    /// The node whose server says that it leads, in the highest term of those that say so.
+    /// Returns the node whose server claims leadership in the highest term.
     async fn leader(&self, shard: usize) -> Result<NodeId> {
         let answers = self.survey().await?;
         let leading = answers.into_iter().filter_map(|(node, answer)| {
@@ -105,7 +106,7 @@ impl Strata {
         leading
             .max_by_key(|(term, _)| *term)
             .map(|(_, node)| node)
-            .ok_or_else(|| Error::Failed("no server leads".into()))
+            .ok_or_else(|| Error::Failed("there is no leader".into()))
     }
 
     async fn post(
@@ -137,7 +138,7 @@ impl Strata {
 
 fn unanswered(error: reqwest::Error) -> (Refusal, String) {
     let reason = match error.is_timeout() {
-        true => "no answer in time".to_owned(),
+        true => "timed out".to_owned(),
         false => crate::request::root(&error),
     };
     match error.is_connect() {

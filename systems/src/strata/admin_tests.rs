@@ -6,7 +6,7 @@ use testbed::NodeId;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Three servers of which n2 leads.
+/// Sets up three servers with n2 as the leader.
 async fn led_by_n2() -> (Arc<Stage>, Strata) {
     let stage = Stage::set(3).await;
     let strata = stage.strata(&[]).await;
@@ -86,7 +86,7 @@ async fn without_a_leader_the_wait_ends_at_its_limit() {
     let error = strata.transfer_leadership(None, limit).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "strata: /admin/transfer {}: no server leads"
+        "strata: /admin/transfer {}: there is no leader"
     );
 }
 

@@ -1,4 +1,4 @@
-//! strata's archive in a run, and the way back from it.
+//! Locates strata's archive in a run, and restores nodes from it.
 
 use super::settings::OWN_ARCHIVE;
 use super::{CARRIED, Seat, Strata};
@@ -10,15 +10,15 @@ use std::time::Duration;
 use testbed::{Node, NodeId, ProcessState, Program};
 use tokio::time::Instant;
 
-/// Of what `strata restore` says, at the end of its log.
+/// Number of bytes to read from the end of the log of `strata restore`.
 const SAID_BYTES: u64 = 2_048;
 
-/// How long it took to restore the folder that a server runs on; false until it was started.
+/// For each restored node, the duration of the restore in milliseconds, and whether its server has been started since.
 #[derive(Default)]
 pub(super) struct Restores(BTreeMap<NodeId, (f64, bool)>);
 
 impl Restores {
-    /// A server starts: what was restored for an earlier start is of the past.
+    /// Records a server start. A restore is reported only for the first start after it.
     pub(super) fn started(&mut self, node: &NodeId) {
         match self.0.get_mut(node) {
             Some((_, used)) if !*used => *used = true,
@@ -32,7 +32,7 @@ impl Restores {
 }
 
 impl Strata {
-    /// The URL that the servers archive to.
+    /// Returns the URL that the servers archive to.
     pub(super) fn archive_url(&self, node: &dyn Node) -> Option<String> {
         let archive = self.settings.lock().archive()?.to_owned();
         match archive.as_str() {
@@ -50,13 +50,13 @@ impl Strata {
             "restore".into(),
             "--from".into(),
             url,
-            // Each restored cluster goes on in the same place, under a name of its own.
+            // Each restored cluster keeps archiving to the same location, under a new name.
             "--cluster".into(),
             "newest".into(),
             "--out".into(),
             data_folder(node).display().to_string(),
         ]);
-        // What is lost is for the run to judge. Other builds may not know the flag.
+        // The run's checks decide whether data loss is acceptable. Other builds may not know this flag.
         program
             .args
             .extend(self.binary.is_none().then(|| "--accept-loss".to_owned()));
@@ -80,7 +80,7 @@ impl Archive for Strata {
         let node = seat.node.clone();
         self.processes().check_none(id, "replaced")?;
         let url = self.archive_url(node.as_ref());
-        let url = url.ok_or_else(|| Error::Failed("strata keeps no archive".into()))?;
+        let url = url.ok_or_else(|| Error::Failed("strata has no archive; enable one with --set archive=folder".into()))?;
         node.remove_folder(&data_folder(node.as_ref())).await?;
         let began = Instant::now();
         let process = node.spawn(&self.restoring(&seat, url)).await?;
@@ -98,8 +98,8 @@ impl Archive for Strata {
                 Ok(format!("{line} in {took_ms:.0} ms"))
             }
             other => Err(Error::Failed(format!(
-                "{id}: not restored from the archive: {}",
-                other.unwrap_or("strata restore said nothing")
+                "{id}: restoring from the archive failed: {}",
+                other.unwrap_or("strata restore reported no result")
             ))),
         }
     }

@@ -1,8 +1,8 @@
-//! A client of one strata server, over HTTP.
+//! An HTTP client for one strata server.
 //!
-//! What is asked for an operation, and what its answers mean, is in [`operations`](super::operations); what becomes of a
-//! request, in `request`. A dequeue or pop reads before it writes, and begins anew when another client was first: what was
-//! refused for certain may be asked again in another form.
+//! [`operations`](super::operations) maps operations to requests and interprets the responses, and `request` classifies
+//! failures. A dequeue or pop reads before it writes, and starts over if another client wins the race. This is safe
+//! because the write failed definitely.
 
 use super::operations::{Exchange, Turn};
 use super::shards::Shards;
@@ -21,7 +21,7 @@ pub(super) struct StrataClient {
     url: String,
     http: reqwest::Client,
     shards: Arc<Shards>,
-    /// The newest global snapshot that an answer knew of: the next request tells of it.
+    /// The newest global snapshot that a response has mentioned. It is sent with the next request.
     snapshot: Option<HeaderValue>,
 }
 
@@ -49,8 +49,8 @@ impl Client for StrataClient {
     }
 
     fn disconnect(&mut self) {
-        // The pool lives in the HTTP client: a new one has no connection. Building it can't fail where
-        // the first one was built; should it, the old connection is kept, which is what it was.
+        // The connection pool belongs to the HTTP client, so a new client has no connection. Building one should not
+        // fail after it has succeeded once. If it does, the old connection is kept.
         if let Ok(fresh) = http(1) {
             self.http = fresh;
         }
@@ -61,7 +61,7 @@ impl StrataClient {
     async fn perform(&mut self, op: &Op, stale: bool, deadline: Duration) -> Outcome {
         let Some((mut exchange, mut kv)) = Exchange::begin(op) else {
             return Outcome::Fail(Reason::new(format!(
-                "unsupported: strata has no {} like this",
+                "unsupported: strata does not support this form of {}",
                 op.name()
             )));
         };
@@ -70,7 +70,7 @@ impl StrataClient {
             self.shards.place(op, &mut kv);
             let left = end.saturating_duration_since(Instant::now());
             let answer = match left.as_millis() {
-                0 => Err(Failure::definite("timeout: not asked any more")),
+                0 => Err(Failure::definite("timeout: the deadline passed before the request was sent")),
                 _ => self.ask(kv, stale, left).await,
             };
             match exchange.answered(answer) {

@@ -7,18 +7,18 @@ use tokio::net::{TcpListener, TcpStream};
 
 const DEADLINE: Duration = Duration::from_millis(400);
 
-/// What the server does with a connection.
+/// How the server treats a connection.
 #[derive(Clone)]
 enum Manner {
-    /// Reads a request, writes these bytes, and goes on with the next one.
+    /// Responds to each request with these bytes.
     Answer(String),
-    /// Reads a request, writes these bytes, and closes.
+    /// Reads a request, writes these bytes, and closes the connection.
     Close(String),
-    /// Reads a request and says nothing.
+    /// Reads a request and never responds.
     Hang,
 }
 
-/// A server that counts what reaches it.
+/// A server that counts its connections and requests.
 struct Server {
     addr: SocketAddr,
     connections: Arc<AtomicUsize>,
@@ -67,7 +67,7 @@ async fn converse(mut stream: TcpStream, manner: Manner, requests: Arc<AtomicUsi
     }
 }
 
-/// One request's body; nothing when the connection ends.
+/// Returns the body of the next request, or `None` when the connection closes.
 async fn read_request(stream: &mut TcpStream) -> Option<String> {
     let mut bytes = Vec::new();
     loop {
@@ -99,7 +99,7 @@ fn read() -> Op {
     Op::Read { key: 1.into() }
 }
 
-/// `ok`, `fail <reason>` or `info <reason>`.
+/// Formats an outcome as `ok <value>`, `fail <reason>` or `info <reason>`.
 fn shown(outcome: Outcome) -> String {
     match outcome {
         Outcome::Ok(ret) => format!("ok {ret:?}"),
@@ -108,12 +108,12 @@ fn shown(outcome: Outcome) -> String {
     }
 }
 
-/// What becomes of a write and of a read on a server of this manner; each is sent exactly once.
+/// Returns the outcomes of a write and a read against such a server, and checks that each is sent exactly once.
 async fn outcomes(manner: Manner) -> (String, String) {
     let server = Server::start(manner).await;
     let wrote = shown(server.client().invoke(&write(), DEADLINE).await);
     let seen = shown(server.client().invoke(&read(), DEADLINE).await);
-    assert_eq!(server.counts(), (2, 2), "nothing is repeated");
+    assert_eq!(server.counts(), (2, 2), "nothing is retried");
     (wrote, seen)
 }
 

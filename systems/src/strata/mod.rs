@@ -1,8 +1,8 @@
-//! strata, the reference system: one `strata serve` per node, spoken to over HTTP.
+//! The adapter for strata, the reference system. It runs one `strata serve` per node, and uses its HTTP API.
 //!
-//! [`settings`] is what may be chosen, `client` what becomes of an operation, `admin` how the cluster is told
-//! to change, `status` what servers say, `shards` where objects are if the keys are divided. A server's name is
-//! `n1`, `n2`, ... by its position among the nodes, which is also how servers name their leader.
+//! [`settings`] lists the options, `client` performs operations, `admin` changes leadership and membership, `status`
+//! polls the servers, and `shards` assigns objects to shards. Servers are named `n1`, `n2`, ... by their position among
+//! the nodes, and use the same names to report their leader.
 
 mod admin;
 mod archive;
@@ -33,26 +33,27 @@ use testbed::{Environment, Node, NodeId, Process, Program};
 use tokio::time::Instant;
 
 pub const NAME: &str = "strata";
-/// Where clients connect.
+/// The port on which clients connect.
 pub const CLIENT_PORT: u16 = 7000;
-/// Where servers connect to each other.
+/// The port on which servers connect to each other.
 pub const PEER_PORT: u16 = 7001;
 
-/// Between two looks at a cluster that is not ready.
+/// Interval between readiness checks.
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The command of a program that carries strata, and this program itself, whatever has become of its file since it
-/// was started: a run that sees a new build of it goes on with the one that it began with.
+/// The subcommand that runs the built-in strata, and the path of the running executable. That path stays valid if the
+/// file is replaced, so a rebuild during a run does not change the servers.
 pub const CARRIED: (&str, &str) = ("strata", "/proc/self/exe");
 
-/// See the module.
+/// The [`System`] adapter for strata.
 pub struct Strata {
-    /// The server program; none: this program carries it.
+    /// The server program, or `None` to use the strata built into this executable.
     binary: Option<PathBuf>,
     shards: Arc<Shards>,
-    /// Of servers that are started from now on.
+    /// The settings for servers that are started from now on.
     settings: Mutex<Settings>,
-    /// For `/status`: keeps no connection, so that a healed network is not mistaken for a cut one.
+    /// The client for `/status`. It does not reuse connections, so that a healed network is not mistaken for a
+    /// partitioned one.
     http: reqwest::Client,
     releases: Releases,
     processes: Processes,
@@ -62,15 +63,15 @@ pub struct Strata {
 #[derive(Default)]
 struct Deployment {
     env: Option<Arc<dyn Environment>>,
-    /// Where the server program is on each node.
+    /// The path of the server program on each node.
     programs: BTreeMap<NodeId, PathBuf>,
-    /// Those whose data was removed. Their servers must not found a cluster of their own: whatever they
-    /// start with, they wait to be given the state by the others.
+    /// Nodes whose data has been removed. Their servers must not bootstrap a new cluster, so they always start with
+    /// `--join` and wait to receive the state from their peers.
     wiped: BTreeSet<NodeId>,
     restores: archive::Restores,
 }
 
-/// A node with its environment and the number of its server.
+/// A node with its environment and the id of its server.
 struct Seat {
     env: Arc<dyn Environment>,
     node: Arc<dyn Node>,
@@ -78,12 +79,14 @@ struct Seat {
 }
 
 impl Strata {
-    /// Servers run this program. Checks it and the settings; touches nothing.
+    /// Creates an adapter whose servers run `binary`. Validates the program and the settings, without modifying
+    /// anything.
     pub fn new(binary: PathBuf, settings: BTreeMap<String, String>) -> Result<Self> {
         Self::of(Some(binary), settings)
     }
 
-    /// Servers run the program that is running, which must understand `strata serve`, as `shakedown` does.
+    /// Creates an adapter whose servers run the current executable, which must support `strata serve`, as `shakedown`
+    /// does.
     pub fn carried(settings: BTreeMap<String, String>) -> Result<Self> {
         Self::of(None, settings)
     }
@@ -164,7 +167,7 @@ impl Strata {
         }
     }
 
-    /// Where clients ask a node's server for this path.
+    /// Returns the client URL for a path on a node's server.
     fn url(&self, id: &NodeId, path: &str) -> Result<String> {
         let server = self.seat(id)?.env.client_addr(id, CLIENT_PORT);
         Ok(format!("http://{server}{path}"))
@@ -212,7 +215,7 @@ impl System for Strata {
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {
         if env.reboots() && self.settings.lock().archive() == Some(settings::OWN_ARCHIVE) {
             return Err(Error::Setting(
-                "strata: archive=folder is for nodes of one machine; these are several: name a URL that all of them reach"
+                "strata: archive=folder needs all nodes on one machine; set a URL that all machines can reach"
                     .into(),
             ));
         }
@@ -288,7 +291,7 @@ impl Servers for Strata {
         let mut program = self.program(&seat);
         if let Some(upgraded) = self.releases.on(seat.node.as_ref()).await? {
             program.path = upgraded;
-            // It is `strata` itself, and needs no word to say so.
+            // The new release is the `strata` binary itself, so drop the `strata` subcommand.
             program.args.drain(..usize::from(self.binary.is_none()));
         }
         self.processes.start(&seat.node, &program).await
@@ -298,7 +301,7 @@ impl Servers for Strata {
         let node = self.seat(id)?.node;
         self.processes.check_none(id, "removed")?;
         let folder = data_folder(node.as_ref());
-        // Noted first: a folder that is gone in part must not found a cluster either.
+        // Record this first: a server with a partly removed directory must not bootstrap a cluster either.
         self.deployment.lock().wiped.insert(id.clone());
         node.remove_folder(&folder).await?;
         Ok(node.make_folder(&folder).await?)
@@ -315,7 +318,7 @@ impl Servers for Strata {
     fn set(&self, changed: &BTreeMap<String, String>) -> Result<()> {
         if let Some(fixed) = changed.keys().find(|setting| !self.can_set(setting)) {
             return Err(Error::Setting(format!(
-                "strata: {fixed} can't be changed once servers have run"
+                "strata: {fixed} cannot be changed after the servers have started"
             )));
         }
         let mut settings = self.settings.lock();
@@ -328,7 +331,7 @@ fn log(node: &dyn Node) -> PathBuf {
     node.dir().join("strata.log")
 }
 
-/// The program as an absolute path, or what is wrong with it.
+/// Checks that the program is an executable file, and returns its absolute path.
 fn executable(binary: &Path) -> Result<PathBuf> {
     let fault = |what: String| {
         Error::Failed(format!(
@@ -338,7 +341,7 @@ fn executable(binary: &Path) -> Result<PathBuf> {
     };
     let meta = fs::metadata(binary).map_err(|error| match error.kind() {
         std::io::ErrorKind::NotFound => fault("does not exist".into()),
-        _ => fault(format!("can't be looked at: {error}")),
+        _ => fault(format!("cannot be accessed: {error}")),
     })?;
     if !meta.is_file() {
         return Err(fault("is not a file".into()));
@@ -346,7 +349,7 @@ fn executable(binary: &Path) -> Result<PathBuf> {
     if meta.permissions().mode() & 0o111 == 0 {
         return Err(fault("is not executable".into()));
     }
-    fs::canonicalize(binary).map_err(|error| fault(format!("can't be resolved: {error}")))
+    fs::canonicalize(binary).map_err(|error| fault(format!("cannot be resolved: {error}")))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use testbed::{Network, ProcessState, Signal};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-/// Nodes that note down what they are told to run, and a status server in the place of each.
+/// Fake nodes that record the programs they are asked to run, each with a fake status server.
 pub(super) struct Stage {
     folder: tempfile::TempDir,
     nodes: Vec<Arc<dyn Node>>,
@@ -18,13 +18,14 @@ pub(super) struct FakeNode {
     id: NodeId,
     dir: PathBuf,
     state: Mutex<ProcessState>,
-    /// Whether a program that is started ends at once, and what it then leaves in its log.
+    /// If set, a started program exits immediately and leaves this text in its log.
     dies: Mutex<Option<&'static str>>,
     pub(super) programs: Mutex<Vec<Program>>,
     signals: Mutex<Vec<Signal>>,
     status: Mutex<Option<Status>>,
-    /// What it answers to requests of an administrator, in turn; then 200. And what it was asked.
+    /// Error responses for admin requests, used from last to first. After that, the server responds with 200.
     pub(super) refusals: Mutex<Vec<(u16, &'static str)>>,
+    /// The admin requests received so far.
     pub(super) asked: Mutex<Vec<String>>,
 }
 
@@ -58,7 +59,7 @@ impl Stage {
         })
     }
 
-    /// strata on all nodes, not started.
+    /// Sets up strata on all nodes without starting it.
     pub(super) async fn strata(self: &Arc<Self>, settings: &[(&str, &str)]) -> Strata {
         let binary = self.folder.path().join("strata");
         fs::write(&binary, "#!/bin/sh\n").unwrap();
@@ -80,8 +81,7 @@ impl Stage {
     }
 }
 
-/// Answers requests for the node's status, or closes the connection when it has none; and those of an
-/// administrator.
+/// Serves admin and status requests. Closes the connection on a status request if the node has no status.
 async fn serve_status(node: Arc<FakeNode>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
@@ -112,7 +112,7 @@ async fn serve_status(node: Arc<FakeNode>) -> SocketAddr {
     addr
 }
 
-/// Head and body, as far as they come.
+/// Reads the head and body of a request, or as much as arrives.
 async fn read_request(stream: &mut tokio::net::TcpStream) -> String {
     let mut text = String::new();
     loop {
@@ -264,7 +264,7 @@ async fn a_server_is_started_with_its_peers_its_folder_and_the_settings() {
     let again = strata.start(&NodeId::new("n2")).await.unwrap_err();
     assert_eq!(
         again.to_string(),
-        "n2: the strata server already runs as process 77"
+        "n2: the strata server is already running as process 77"
     );
 }
 
@@ -278,7 +278,7 @@ async fn a_server_that_ends_at_its_start_is_reported_with_its_last_words() {
     assert_eq!(
         error.to_string(),
         format!(
-            "n1: the strata server (process 77) has ended; its log {} ends:\n\
+            "n1: the strata server (process 77) has exited; its log {} ends:\n\
              two\nthree\nfour\nfive\nno disk",
             log.display()
         )
@@ -307,16 +307,16 @@ async fn a_cluster_that_is_not_ready_in_time_names_the_node_and_what_it_said() {
     let limit = Duration::from_millis(120);
     let why = async || strata.ready(limit).await.unwrap_err().to_string();
     let late = "strata is not ready after 120ms: ";
-    assert_eq!(why().await, format!("{late}n1 is followed but is follower"));
+    assert_eq!(why().await, format!("{late}all servers follow n1, but its role is follower"));
     stage.says(1, "leader", Some("n1"), 0);
     assert_eq!(
         why().await,
-        format!("{late}n1 leads but has committed nothing")
+        format!("{late}n1 is the leader but has committed nothing")
     );
     stage.says(2, "pre-candidate", None, 0);
     assert_eq!(
         why().await,
-        format!("{late}n2 is candidate and knows no leader")
+        format!("{late}n2 is a candidate and has no leader")
     );
     *stage.fakes[1].status.lock() = None;
     assert_eq!(
@@ -343,7 +343,7 @@ async fn a_status_is_translated_and_a_dead_server_is_reported_instead() {
     *stage.fakes[0].state.lock() = ProcessState::Gone;
     let error = strata.status(&n1, limit).await.unwrap_err().to_string();
     assert!(
-        error.starts_with("n1: the strata server (process 77) has ended; its log "),
+        error.starts_with("n1: the strata server (process 77) has exited; its log "),
         "{error}"
     );
 }
@@ -359,7 +359,7 @@ async fn a_stopped_server_can_be_wiped_and_a_running_one_can_t() {
     let error = strata.wipe(&n1).await.unwrap_err().to_string();
     assert_eq!(
         error,
-        "n1: the data of a running strata server can't be removed"
+        "n1: the data of a running strata server cannot be removed"
     );
     strata.processes().stop(&n1).await.unwrap();
     assert_eq!(*stage.fakes[0].signals.lock(), [Signal::Terminate]);

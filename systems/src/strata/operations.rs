@@ -1,6 +1,6 @@
-//! What each operation is on strata's interface: which requests, and what their answers mean.
+//! Maps each operation to requests of strata's API, and interprets the responses.
 //!
-//! | operations | keys | as |
+//! | operations | keys | requests |
 //! |---|---|---|
 //! | read, write, delete, cas | `register/<key>` | `get`, `put`, `delete`, `cas`; a cas to nil is a `txn` |
 //! | concat | `register/<key>` | `append` |
@@ -8,16 +8,16 @@
 //! | append, list | `list/<key>` | `append`, `get` |
 //! | add to a set, remove, list | `set/<key>/<element>` | `put`, `delete`, `scan` |
 //! | enqueue, push | `queue/<key>`, `stack/<key>` | `append` |
-//! | dequeue, pop | the same | `get`, then `cas` from all values to the others, until it succeeds |
+//! | dequeue, pop | the same | `get`, then a `cas` that removes one value, repeated until it succeeds |
 //! | acquire, release | `lock/<key>`, `fence/<key>` | `txn` with a condition |
-//! | of a semaphore | `permits/<key>`, `held/<key>/<owner>`, `fence/<key>` | `txn` with conditions |
+//! | acquire, release on a semaphore | `permits/<key>`, `held/<key>/<owner>`, `fence/<key>` | `txn` with conditions |
 //! | generate | `id/<key>` | `add` of 1 |
 //! | transfer | `register/<key>` | `txn`: if the account holds enough, `add` to both; between shards a `transfer` |
 //! | read-all, txn | `register/<key>`, `list/<key>` | `txn` |
 //!
-//! An [`Exchange`] is pure: it says what to ask and is told the answers, so that the client on HTTP and simulated
-//! clients do the same. Only its last request may change anything, so what became of the operation is what became
-//! of that.
+//! An [`Exchange`] does no I/O: it produces requests and consumes responses, so that the HTTP client and the simulated
+//! clients behave identically. Only its last request can have an effect, so that request determines the outcome of the
+//! operation.
 
 pub use crate::request::Failure;
 
@@ -28,15 +28,15 @@ use std::sync::Arc;
 use strata::api::limits::MAX_SCAN;
 use strata::api::{Answer, Condition, KvOp, Scan, Step, Transaction};
 
-/// One operation on its way.
+/// The state of one operation in progress.
 #[derive(Clone, Debug)]
 pub struct Exchange {
     op: Op,
-    /// Of a dequeue or pop that has read its queue or stack: what it has asked to take from it.
+    /// For a dequeue or pop that has read its queue or stack, the value that it is trying to remove.
     taking: Option<Value>,
 }
 
-/// What comes next.
+/// The next step of an [`Exchange`]: another request, or the final outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Turn {
     Ask(KvOp),
@@ -44,7 +44,7 @@ pub enum Turn {
 }
 
 impl Exchange {
-    /// The operation and its first request; nothing where strata has no such operation.
+    /// Returns the exchange and its first request, or `None` if strata does not support the operation.
     pub fn begin(op: &Op) -> Option<(Self, KvOp)> {
         let exchange = Self {
             op: op.clone(),
@@ -53,22 +53,22 @@ impl Exchange {
         Some((exchange, request(op)?))
     }
 
-    /// What to do with an answer.
+    /// Consumes the result of a request, and returns the next step.
     pub fn answered(&mut self, answer: Result<Answer, Failure>) -> Turn {
         let place = match &self.op {
             Op::Dequeue { key } => queue(key),
             Op::Pop { key } => stack(key),
             op => {
-                // If the answer is not understood it was done, and what it gave is not known.
+                // A malformed success response means that the operation took effect, but its result is unknown.
                 let given = |answer| understood(op, answer).map_err(Failure::Indefinite);
                 return Turn::End(outcome(op, answer.and_then(given)));
             }
         };
         match (self.taking.take(), answer) {
             (None, Ok(answer)) => self.looked(place, answer),
-            // What only reads changed nothing, so nothing about it is unknown.
+            // The read had no effect, so the failure is definite.
             (None, Err(failure)) => Turn::End(Outcome::Fail(failure.reason())),
-            // Somebody else was first: look again.
+            // Another client won the race, so read again.
             (Some(_), Err(Failure::Definite(reason))) if reason.code() == "cas-mismatch" => {
                 Turn::Ask(look(place))
             }
@@ -78,7 +78,7 @@ impl Exchange {
         }
     }
 
-    /// A queue or stack holds this: nothing, or something to take.
+    /// Continues after reading a queue or stack: finishes if it is empty, and otherwise tries to remove a value.
     fn looked(&mut self, key: String, answer: Answer) -> Turn {
         let Some(whole) = answer.value.filter(|whole| !whole.is_empty()) else {
             return Turn::End(Outcome::Ok(Ret::Value(Value::Nil)));
@@ -95,7 +95,7 @@ impl Exchange {
     }
 }
 
-/// Whether [`Exchange::begin`] knows the operation.
+/// Returns whether [`Exchange::begin`] supports the operation.
 pub fn supports(op: &Op) -> bool {
     Exchange::begin(op).is_some()
 }
@@ -122,7 +122,7 @@ fn stack(key: &Key) -> String {
     format!("stack/{key}")
 }
 
-/// The elements of a set sort by their numbers: 16 hexadecimal digits, the least number first.
+/// Returns the key of a set element. The value is encoded as 16 hexadecimal digits, so that keys sort in numeric order.
 fn element(key: &Key, value: i64) -> String {
     format!("set/{key}/{:016x}", value.cast_unsigned() ^ 1 << 63)
 }
@@ -133,8 +133,8 @@ fn element_from(text: &str) -> Option<i64> {
     Some((number ^ 1 << 63).cast_signed())
 }
 
-/// A register's text: a number as it is, so that the server can add to it; a text as it is, so that the server can
-/// append to it, after an apostrophe if it could be taken for a number. Nil is an absent key.
+/// Encodes a register value. Numbers and strings are stored verbatim, so that the server can add and append to them. A
+/// string that could be mistaken for a number is prefixed with an apostrophe. Nil is an absent key.
 fn text(value: &Value) -> Option<String> {
     match value {
         Value::Nil => None,
@@ -157,7 +157,7 @@ fn value(text: Option<String>) -> Value {
     }
 }
 
-/// What may be appended to a register's text, whatever it holds, without making something else of it.
+/// Returns whether appending `suffix` to any encoded register value still decodes as the intended string.
 fn is_plain(suffix: &str) -> bool {
     suffix
         .chars()
@@ -268,7 +268,7 @@ fn append(key: &Key, value: i64) -> Step {
     }
 }
 
-/// A transaction of these steps, if there are any.
+/// Returns a transaction of these steps without conditions, or `None` if there are no steps.
 fn unconditional(steps: impl IntoIterator<Item = Step>) -> Option<KvOp> {
     let (conditions, steps) = (Vec::new(), Vec::from_iter(steps));
     (!steps.is_empty()).then_some(KvOp::Txn(Transaction { conditions, steps }))
@@ -289,12 +289,12 @@ fn step(op: &Mop) -> Step {
     }
 }
 
-/// The holder's name: that of an owner who is nil as well.
+/// Encodes a lock's owner. Unlike in a register, nil also has an encoding.
 fn holder(owner: &Value) -> String {
     text(owner).unwrap_or_else(|| "'".into())
 }
 
-/// A lock holds its holder; of a semaphore, the permits that are out are counted below 0.
+/// A lock's key stores its owner. A semaphore's key counts the acquired permits as a negative number.
 fn acquire(key: &Key, owner: &Value) -> Transaction {
     let fence = add(format!("fence/{key}"), 1);
     match store::shape(key) {
@@ -338,7 +338,7 @@ fn release(key: &Key, owner: &Value) -> Transaction {
     }
 }
 
-/// A value on a line of its own, in JSON, which has no line breaks within texts.
+/// Encodes a value as one line of JSON, in which line breaks within strings are escaped.
 fn line(value: &Value) -> Option<String> {
     match value {
         Value::Nil => None,
@@ -346,7 +346,7 @@ fn line(value: &Value) -> Option<String> {
     }
 }
 
-/// The value that a dequeue or pop takes from all of them, and the others.
+/// Splits the contents of a queue or stack into the value to remove and the rest.
 fn split(op: &Op, whole: &str) -> Option<(Value, String)> {
     let (taken, rest) = match op {
         Op::Pop { .. } => {

@@ -3,7 +3,7 @@ use checker::store::{LISTS, SEMAPHORES, SETS, Store};
 use strata::api::{Request, limits};
 use strata::machine::{Applied, Command, Machine};
 
-/// A server that decides alone.
+/// A single-node server: the state machine without Raft.
 #[derive(Default)]
 struct Server {
     machine: Machine,
@@ -14,7 +14,7 @@ impl Server {
     fn ask(&mut self, op: KvOp) -> Result<Answer, Failure> {
         limits::check(&op).unwrap();
         self.asked.push(serde_json::to_string(&op).unwrap());
-        // What is sent is what is read.
+        // Round-trip the request through its wire format.
         let sent = serde_json::json!(&op).to_string();
         let op = serde_json::from_str::<Request>(&sent).unwrap().op;
         match &op {
@@ -75,7 +75,7 @@ fn key(number: i64) -> Key {
     Key::Int(number)
 }
 
-/// One of everything, several times over, in an order that makes most of it meet something.
+/// Returns every kind of operation several times, ordered so that most of them act on existing data.
 fn everything() -> Vec<Op> {
     let mut ops = Vec::new();
     let text = |text: &str| Value::Text(text.into());
@@ -307,7 +307,7 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
         after(&dequeue, vec![held(), refused("no-leader")]),
         fail("no-leader")
     );
-    // Somebody else was first: what is there now is looked at, and then nothing is unknown.
+    // After losing the race the client reads again, and a timeout of that read is a definite failure.
     assert_eq!(
         after(&dequeue, vec![held(), refused("cas-mismatch"), lost()]),
         fail("timeout")
@@ -364,7 +364,7 @@ fn what_strata_can_not_serve_is_not_begun() {
         key: key(1),
         suffix: suffix.into(),
     };
-    // Appended to nothing, these would be taken for numbers, or vanish.
+    // Appended to an absent key, these would be decoded as numbers or would vanish.
     for suffix in ["1", "-", "+", "'", ""] {
         assert!(!supports(&concat(suffix)));
     }

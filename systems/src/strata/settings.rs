@@ -1,7 +1,7 @@
-//! What `--set key=value` accepts for strata, and the server's flags that it becomes.
+//! The settings that `--set key=value` accepts for strata, and the server flags that they map to.
 //!
-//! Every setting that has a default is passed to the server, so what `shakedown list` shows is what
-//! runs, whatever the server's own defaults are.
+//! Every setting that has a default is passed to the server, so `shakedown list` shows the values that are actually
+//! used, regardless of the server's own defaults.
 
 use super::shards;
 use crate::{Durability, Error, Guarantees, Interval, IntervalSetting, Result, SettingDoc, Unit};
@@ -10,7 +10,7 @@ use strata::shards::MAX_SHARDS;
 use text::similar;
 use text::units;
 
-/// One setting: its name, the server's flag, and what it may be.
+/// A setting with its server flag and its allowed values.
 struct Setting {
     key: &'static str,
     flag: &'static str,
@@ -21,9 +21,9 @@ struct Setting {
 }
 
 enum Form {
-    /// A whole number, at least this.
+    /// An integer with this minimum.
     Count(u64),
-    /// How many; the server is told where they begin.
+    /// A number of shards, which is passed to the server as a list of shard boundaries.
     Shards,
     /// Bytes: `4096`, `64KiB`, `8MiB`.
     Size,
@@ -31,7 +31,7 @@ enum Form {
     Duration,
     /// One of `a | b | c`.
     Choice(&'static str),
-    /// Bytes in a second, written as a size.
+    /// Bytes per second, written as a size.
     Rate,
     /// `always`, `interval=<duration>` or `never`.
     Sync,
@@ -39,16 +39,16 @@ enum Form {
     Retention,
     /// `folder` or a URL.
     Archive,
-    /// A name of the catalogue of planted bugs.
+    /// A name from the catalog of planted bugs.
     Bug,
 }
 
-/// The flag that names the archive.
+/// The flag that sets the archive's location.
 const ARCHIVE: &str = "--archive";
-/// An archive in the run's own folder.
+/// The value of `archive` that keeps the archive in the run's directory.
 pub(super) const OWN_ARCHIVE: &str = "folder";
 
-/// Far beyond what a log holds.
+/// Upper bound for checkpoint intervals, far beyond the size of any log.
 const MOST: u64 = 1_000_000_000_000;
 
 pub(super) const INTERVALS: [IntervalSetting; 3] = [
@@ -81,7 +81,7 @@ const SETTINGS: &[Setting] = &[
         flag: "--checkpoint-entries",
         default: "1000",
         form: Form::Count(0),
-        help: "write a checkpoint after this many log entries; 0: never for their number",
+        help: "write a checkpoint after this many log entries; 0 disables this trigger",
     },
     Setting {
         key: "checkpoint.bytes",
@@ -102,84 +102,84 @@ const SETTINGS: &[Setting] = &[
         flag: "--checkpoint-mode",
         default: "levels",
         form: Form::Choice("full | incremental | levels"),
-        help: "full: all of the state each time; incremental: what changed, in one growing chain; levels: what changed, merged so that the chain stays short",
+        help: "full: write the whole state each time; incremental: write the changes, in one growing chain; levels: write the changes, and merge them so that the chain stays short",
     },
     Setting {
         key: "checkpoint.capture",
         flag: "--capture",
         default: "cow",
         form: Form::Choice("cow | dirty-flush | stop"),
-        help: "how a checkpoint gets hold of the state: copy-on-write, writing out the changed pages in the background, or stopping the server (for comparison)",
+        help: "how a checkpoint captures the state: copy-on-write, writing out the changed pages in the background, or stopping the server (for comparison)",
     },
     Setting {
         key: "checkpoint.rate",
         flag: "--checkpoint-rate",
         default: "",
         form: Form::Size,
-        help: "bytes per second that a checkpoint is written at; unless set, 16MiB while anything else is written, and else 128MiB",
+        help: "checkpoint write rate in bytes per second; by default 16MiB while there are other writes, and 128MiB otherwise",
     },
     Setting {
         key: "checkpoint.keep",
         flag: "--keep-checkpoints",
         default: "",
         form: Form::Count(1),
-        help: "restore points that are kept",
+        help: "number of restore points to keep",
     },
     Setting {
         key: "load",
         flag: "--load",
         default: "",
         form: Form::Choice("first | later"),
-        help: "when a server that starts loads its state: while it serves, what is asked for before the rest, or first of all",
+        help: "when a starting server loads its state; first: before serving; later: while serving, with requested keys first",
     },
     Setting {
         key: "memory",
         flag: "--memory",
         default: "",
         form: Form::Size,
-        help: "most of the state that is kept in memory; what was not used lately stays in the checkpoint",
+        help: "maximum size of the state kept in memory; data that was not used recently stays in the checkpoint",
     },
     Setting {
         key: "log.retention",
         flag: "--log-retention",
         default: "trailing=100",
         form: Form::Retention,
-        help: "what stays of the log before a checkpoint: nothing, so many entries, or what the slowest follower needs up to a size",
+        help: "how much log to keep before a checkpoint: none, a number of entries, or what the slowest follower needs up to a size",
     },
     Setting {
         key: "log.archive",
         flag: "--log-archive",
         default: "remove",
         form: Form::Choice("remove | archive"),
-        help: "what becomes of files of the log that are no longer needed",
+        help: "what to do with log segments that are no longer needed",
     },
     Setting {
         key: "log.segment",
         flag: "--segment-bytes",
         default: "",
         form: Form::Size,
-        help: "size of a file of the log",
+        help: "size of a log segment",
     },
     Setting {
         key: "log.limit",
         flag: "--log-limit",
         default: "",
         form: Form::Size,
-        help: "log beyond the last checkpoint at which writes are refused; from half of it on a checkpoint is due",
+        help: "size of the log after the last checkpoint at which writes are rejected; half of it triggers a checkpoint",
     },
     Setting {
         key: "archive",
         flag: ARCHIVE,
         default: "",
         form: Form::Archive,
-        help: "where everything is archived that a lost cluster needs: a folder of the run, or a URL, whose credentials come from the environment",
+        help: "where to archive the data for restoring a lost cluster: `folder` for the run's directory, or a URL, with credentials from the environment",
     },
     Setting {
         key: "archive.every",
         flag: "--archive-every",
         default: "",
         form: Form::Duration,
-        help: "how often the log is archived: what a loss of all servers may take",
+        help: "how often the log is archived, which bounds the data loss if all servers are lost",
     },
     Setting {
         key: "archive.checkpoints",
@@ -193,7 +193,7 @@ const SETTINGS: &[Setting] = &[
         flag: "--snapshot-every",
         default: "",
         form: Form::Duration,
-        help: "how often an archived cluster of several shards takes a snapshot over all of them: what a loss of all servers may take",
+        help: "how often an archived cluster with several shards takes a global snapshot, which bounds the data loss if all servers are lost",
     },
     Setting {
         key: "sync",
@@ -214,7 +214,7 @@ const SETTINGS: &[Setting] = &[
         flag: "--reads",
         default: "linearizable",
         form: Form::Choice("linearizable | lease | local"),
-        help: "lease: the leader answers without asking the others while it trusts its clock; local: a follower answers from its own state, however old (unsafe)",
+        help: "lease: the leader serves reads without a quorum check while its lease is valid; local: a follower serves reads from its own state, however stale (unsafe)",
     },
     Setting {
         key: "ack",
@@ -228,60 +228,60 @@ const SETTINGS: &[Setting] = &[
         flag: "--heartbeat",
         default: "50ms",
         form: Form::Duration,
-        help: "how often a leader is heard of",
+        help: "interval between the leader's heartbeats",
     },
     Setting {
         key: "raft.election-timeout",
         flag: "--election-timeout",
         default: "300ms",
         form: Form::Duration,
-        help: "least silence after which a leader is taken for dead",
+        help: "minimum time without a heartbeat before a follower starts an election",
     },
     Setting {
         key: "transfer.chunk",
         flag: "--chunk-bytes",
         default: "",
         form: Form::Size,
-        help: "size of a piece of an image sent to a follower",
+        help: "size of a snapshot chunk sent to a follower",
     },
     Setting {
         key: "transfer.mode",
         flag: "--transfer-mode",
         default: "delta",
         form: Form::Choice("delta | full"),
-        help: "delta: an image brings only what changed since the follower's own checkpoint, where that is still known",
+        help: "delta: a snapshot transfer sends only the changes since the follower's own checkpoint, if they are still known",
     },
     Setting {
         key: "transfer.rate",
         flag: "--transfer-rate",
         default: "",
         form: Form::Rate,
-        help: "most bytes a second that an image takes",
+        help: "maximum rate of a snapshot transfer in bytes per second",
     },
     Setting {
         key: "transfer.window",
         flag: "--transfer-window",
         default: "",
         form: Form::Size,
-        help: "bytes of an image that may be under way before the follower has confirmed them",
+        help: "maximum number of snapshot bytes in flight that the follower has not acknowledged",
     },
     Setting {
         key: "shards",
         flag: "--shard-bounds",
         default: "",
         form: Form::Shards,
-        help: "divide the keys into so many shards, each a Raft group of its own on the same servers",
+        help: "divide the keys into this many shards, each a separate Raft group on the same servers",
     },
     Setting {
         key: "bug",
         flag: "--bug",
         default: "",
         form: Form::Bug,
-        help: "carry a bug, to prove that tests find it; needs a strata that was built with the feature `bugs`",
+        help: "enable a planted bug, to prove that tests find it; needs a strata that was built with the feature `bugs`",
     },
 ];
 
-/// The settings as documentation.
+/// Returns the documentation of all settings.
 pub fn docs() -> Vec<SettingDoc> {
     SETTINGS
         .iter()
@@ -298,14 +298,14 @@ pub fn docs() -> Vec<SettingDoc> {
         .collect()
 }
 
-/// Whether a server with data can be started again with another value of it: not what says how its disk or its code
-/// behave, how its keys are divided, and where its archive is.
+/// Returns whether a server with existing data can be restarted with a different value of this setting. The disk mode,
+/// the planted bug, the shard count and the archive location are fixed.
 pub(super) fn outlives_restart(key: &str) -> bool {
     let known = SETTINGS.iter().any(|setting| setting.key == key);
     known && !["disk", "bug", "shards", "archive"].contains(&key)
 }
 
-/// The chosen settings, checked, defaults filled in.
+/// The validated settings, including defaults.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     values: BTreeMap<&'static str, String>,
@@ -330,7 +330,7 @@ impl Settings {
             let value = value.trim();
             if !setting.form.accepts(value) {
                 return Err(Error::Setting(format!(
-                    "strata: setting `{key}` can't be `{value}`; allowed: {}",
+                    "strata: setting `{key}` cannot be `{value}`; allowed: {}",
                     setting.form.allowed()
                 )));
             }
@@ -339,7 +339,7 @@ impl Settings {
         Ok(Self { values })
     }
 
-    /// These with some of them changed.
+    /// Returns a copy with the given settings changed.
     pub(super) fn with(&self, changed: &BTreeMap<String, String>) -> Result<Self> {
         let kept = self.values.iter();
         let mut chosen: BTreeMap<String, String> = kept
@@ -354,12 +354,12 @@ impl Settings {
         shards.and_then(|text| text.parse().ok()).unwrap_or(1)
     }
 
-    /// Where it archives: a URL, or [`OWN_ARCHIVE`].
+    /// Returns the archive's location: a URL, or [`OWN_ARCHIVE`].
     pub(super) fn archive(&self) -> Option<&str> {
         self.values.get("archive").map(String::as_str)
     }
 
-    /// The server's arguments but for its archive, flag and value in turn, in the order of the documentation.
+    /// Returns the server's flags and their values in documentation order, except for `--archive`.
     pub(super) fn arguments(&self) -> Vec<String> {
         SETTINGS
             .iter()
@@ -377,7 +377,8 @@ impl Settings {
             .collect()
     }
 
-    /// What is promised, in the terms of all systems. Of several triggers the first in the documentation is taken.
+    /// Returns the guarantees in system-independent terms. If several checkpoint triggers are set, the first in
+    /// documentation order is reported.
     pub(super) fn guarantees(&self) -> Guarantees {
         let value = |key| self.values.get(key).map(String::as_str);
         let entries = value("checkpoint.every")
@@ -414,15 +415,15 @@ impl Form {
             Form::Count(0) => "a whole number from 0",
             Form::Count(_) => "a whole number from 1",
             Form::Shards => "a whole number from 1 to 256",
-            Form::Size => "bytes, as 4096, 64KiB or 8MiB",
-            Form::Duration => "a time with its unit, as 50ms, 2s or 1m",
+            Form::Size => "bytes, such as 4096, 64KiB or 8MiB",
+            Form::Duration => "a duration, such as 50ms, 2s or 1m",
             Form::Choice(allowed) => allowed,
-            Form::Rate => "bytes per second, as 512KiB or 8MiB",
-            Form::Sync => "always | interval=<time, as 100ms> | never",
+            Form::Rate => "bytes per second, such as 512KiB or 8MiB",
+            Form::Sync => "always | interval=<duration, such as 100ms> | never",
             Form::Retention => {
-                "discard | trailing=<entries, as 100> | keep-for-followers=<bytes, as 64MiB>"
+                "discard | trailing=<entries, such as 100> | keep-for-followers=<bytes, such as 64MiB>"
             }
-            Form::Archive => "folder | a URL, as s3://bucket/folder or webhdfs://host:port/folder",
+            Form::Archive => "folder | a URL, such as s3://bucket/path or webhdfs://host:port/path",
             Form::Bug => "a name that `shakedown sim --list-bugs` prints",
         }
     }
@@ -450,7 +451,7 @@ impl Form {
     }
 }
 
-/// A size in the form that is allowed for one.
+/// Parses a size, which is a plain number of bytes or a number with a unit.
 fn bytes(value: &str) -> Option<u64> {
     value.parse().ok().or_else(|| units::size(value))
 }
@@ -581,33 +582,33 @@ mod tests {
             (
                 "log.retention",
                 "trailing",
-                "discard | trailing=<entries, as 100> | keep-for-followers=<bytes, as 64MiB>",
+                "discard | trailing=<entries, such as 100> | keep-for-followers=<bytes, such as 64MiB>",
             ),
             (
                 "log.retention",
                 "keep-for-followers=0",
-                "discard | trailing=<entries, as 100> | keep-for-followers=<bytes, as 64MiB>",
+                "discard | trailing=<entries, such as 100> | keep-for-followers=<bytes, such as 64MiB>",
             ),
             (
                 "transfer.rate",
                 "8MB/s",
-                "bytes per second, as 512KiB or 8MiB",
+                "bytes per second, such as 512KiB or 8MiB",
             ),
             (
                 "checkpoint.bytes",
                 "8 pages",
-                "bytes, as 4096, 64KiB or 8MiB",
+                "bytes, such as 4096, 64KiB or 8MiB",
             ),
             (
                 "raft.heartbeat",
                 "50",
-                "a time with its unit, as 50ms, 2s or 1m",
+                "a duration, such as 50ms, 2s or 1m",
             ),
             ("reads", "fast", "linearizable | lease | local"),
             (
                 "archive",
                 "backup",
-                "folder | a URL, as s3://bucket/folder or webhdfs://host:port/folder",
+                "folder | a URL, such as s3://bucket/path or webhdfs://host:port/path",
             ),
             (
                 "bug",
@@ -617,17 +618,17 @@ mod tests {
             (
                 "sync",
                 "interval",
-                "always | interval=<time, as 100ms> | never",
+                "always | interval=<duration, such as 100ms> | never",
             ),
             (
                 "sync",
                 "interval=0ms",
-                "always | interval=<time, as 100ms> | never",
+                "always | interval=<duration, such as 100ms> | never",
             ),
         ] {
             assert_eq!(
                 parse(&[(key, value)]).unwrap_err().to_string(),
-                format!("strata: setting `{key}` can't be `{value}`; allowed: {allowed}")
+                format!("strata: setting `{key}` cannot be `{value}`; allowed: {allowed}")
             );
         }
     }

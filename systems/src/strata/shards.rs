@@ -1,7 +1,7 @@
-//! Where the objects of a run are when strata divides its keys (`--set shards=4`).
+//! Assigns the objects of a run to shards when strata is sharded (`--set shards=4`).
 //!
-//! The text of each key begins with its shard, so that the shards are used alike, whatever the workload numbers its keys.
-//! What transactions use together is in one shard.
+//! Each key is prefixed with its shard, so that load is spread evenly however the workload numbers its keys. Keys that
+//! transactions use together go to the same shard.
 
 use super::operations::register;
 use checker::store::{BLOCK, is_used_with_others};
@@ -16,13 +16,13 @@ use strata::types::ShardId;
 #[derive(Debug)]
 pub(super) struct Shards {
     pub count: usize,
-    /// The one that transactions use, as far as was seen.
+    /// The shard that transactions were last seen to use.
     in_use: AtomicUsize,
-    /// By shard: the last global snapshots that the archive is said to have of it.
+    /// For each shard, the most recent global snapshots that are reported as archived.
     archived: Mutex<Vec<BTreeSet<u64>>>,
 }
 
-/// So many are remembered.
+/// Maximum number of archived snapshots to track per shard.
 const REMEMBERED: usize = 256;
 
 impl Shards {
@@ -34,7 +34,7 @@ impl Shards {
         }
     }
 
-    /// The leader of a shard says that the archive has this snapshot of it.
+    /// Records that the leader of a shard has reported this snapshot as archived.
     pub fn note_archived(&self, shard: usize, snapshot: u64) {
         let mut archived = self.archived.lock();
         if let Some(known) = archived.get_mut(shard).filter(|_| snapshot > 0) {
@@ -45,13 +45,14 @@ impl Shards {
         }
     }
 
-    /// The cluster comes back as another one, of which the archive has nothing yet.
+    /// Clears the records after a restore, which creates a new cluster with nothing in the archive yet.
     pub fn forget_archived(&self) {
         let mut archived = self.archived.lock();
         archived.iter_mut().for_each(BTreeSet::clear);
     }
 
-    /// How far behind the archive is, as all shards go back to one snapshot: its number is its time. `None`: they can't yet.
+    /// Returns the age of the newest snapshot that is archived for all shards, since a restore needs a common one. A
+    /// snapshot's number is its timestamp. Returns `None` if there is no such snapshot yet.
     pub fn archive_lag_ms(&self, now_ms: u64) -> Option<u64> {
         let archived = self.archived.lock();
         let mut numbers = archived.first()?.iter().rev();
@@ -59,12 +60,12 @@ impl Shards {
         Some(now_ms.saturating_sub(*newest))
     }
 
-    /// The one whose leader is *the* leader: that of the objects that are used together, or the first.
+    /// Returns the shard whose leader counts as the cluster's leader: the one that transactions use, or else the first.
     pub fn in_use(&self) -> usize {
         self.in_use.load(Ordering::Relaxed)
     }
 
-    /// Puts the keys of a request where the objects of its operation are.
+    /// Prefixes the keys of a request with the shard of its operation.
     pub fn place(&self, op: &Op, kv: &mut KvOp) {
         if self.count < 2 {
             return;
@@ -109,13 +110,13 @@ fn begin(shard: usize) -> String {
     format!("{shard:03}/")
 }
 
-/// Where shards begin, as the server's flag has it.
+/// Returns the shard boundaries in the format of `--shard-bounds`.
 pub(super) fn bounds(count: usize) -> String {
     let bounds: Vec<String> = (1..count).map(begin).collect();
     bounds.join(",")
 }
 
-/// Puts this before all keys of a request.
+/// Adds a prefix to all keys of a request.
 fn put_before(begin: &str, kv: &mut KvOp) {
     let put = |key: &mut String| key.insert_str(0, begin);
     match kv {
@@ -145,7 +146,7 @@ fn put_before(begin: &str, kv: &mut KvOp) {
                 put(key);
             }
         }
-        // Its accounts are placed one by one.
+        // The accounts of a transfer are prefixed individually, in `Shards::place`.
         KvOp::Transfer { .. } | KvOp::Register | KvOp::Channel(_) => {}
     }
 }
@@ -156,7 +157,7 @@ mod tests {
     use super::*;
     use strata::shards::{Layout, Place};
 
-    /// The shard that the first request of an operation goes to.
+    /// Returns the shard that the first request of an operation goes to.
     fn shard(shards: &Shards, op: &Op) -> u16 {
         let bounds = bounds(shards.count);
         let layout = Layout::with_bounds(bounds.split(',').map(Into::into).collect()).unwrap();
@@ -175,7 +176,7 @@ mod tests {
         let found = [0, 1, 2, 3, 4, 13].map(|key| shard(&shards, &read(key)));
         assert_eq!(found, [0, 1, 2, 3, 0, 1]);
         assert_eq!(shards.in_use(), 0);
-        // Accounts of the bank.
+        // Keys of the bank workload's accounts.
         let account = |number: i64| Key::Int(73 * BLOCK + number);
         let transfer = Op::Transfer {
             from: account(1),

@@ -1,4 +1,4 @@
-//! What strata's servers say of themselves, in the words that all systems share.
+//! Polls the status of strata's servers, and converts it to the system-independent [`ServerStatus`].
 
 use super::Strata;
 use crate::{Error, Monitor, Result, ServerStatus};
@@ -9,10 +9,10 @@ use std::time::Duration;
 use strata::api::Status;
 use testbed::NodeId;
 
-/// One answer to `/status` while waiting for a cluster.
+/// Timeout of one `/status` request while waiting for a cluster.
 const STATUS_LIMIT: Duration = Duration::from_millis(500);
 
-/// What a server says of each of its shards, or why it says nothing.
+/// A server's status for each of its shards, or the reason why the request failed.
 type Shown = std::result::Result<Vec<ServerStatus>, String>;
 
 impl Strata {
@@ -27,7 +27,7 @@ impl Strata {
         join_all(asking).await.into_iter().collect()
     }
 
-    /// An error if there is no such node.
+    /// Fetches the status of a node's server. The outer result is an error only if the node does not exist.
     async fn shown(&self, id: &NodeId, limit: Duration) -> Result<Shown> {
         let (url, env) = (self.url(id, "/status")?, self.env()?);
         let nodes = (1..).zip(env.nodes());
@@ -41,7 +41,7 @@ impl Strata {
     }
 }
 
-/// The status of each shard.
+/// Fetches the status of each shard.
 async fn fetch(
     http: &reqwest::Client,
     url: &str,
@@ -52,11 +52,11 @@ async fn fetch(
         response.error_for_status()?.bytes().await
     };
     let body = answer.await.map_err(|error| match error.is_timeout() {
-        true => format!("no answer within {limit:?}"),
+        true => format!("no response within {limit:?}"),
         false => crate::request::root(&error),
     })?;
     let status: Status = serde_json::from_slice(&body)
-        .map_err(|error| format!("answer is not a status: {error}"))?;
+        .map_err(|error| format!("invalid status response: {error}"))?;
     Ok(match status.shards.is_empty() {
         true => vec![status],
         false => status.shards,
@@ -65,7 +65,7 @@ async fn fetch(
 
 pub(super) fn of_shard(shown: &Shown, shard: usize) -> std::result::Result<&ServerStatus, String> {
     let status = shown.as_ref()?.get(shard);
-    status.ok_or_else(|| format!("it says nothing of shard {shard}"))
+    status.ok_or_else(|| format!("its status lacks shard {shard}"))
 }
 
 #[async_trait]
@@ -91,7 +91,7 @@ impl Monitor for Strata {
         let shards = self.shown(id, limit).await?.map_err(Error::Failed)?;
         match shards.iter().find(|shard| shard.leader.is_none()) {
             Some(shard) => Err(Error::Failed(format!(
-                "it is {} and knows no leader",
+                "it is a {} and has no leader",
                 shard.role
             ))),
             None => Ok(()),
@@ -109,7 +109,7 @@ impl Monitor for Strata {
 }
 
 fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus {
-    // What the log asked for was loaded while it was applied, and counts there.
+    // With lazy loading, the pages that the log needed were loaded during replay, and count toward that phase.
     let loaded_bytes = match status.recovery.loads_later {
         true => 0,
         false => status.recovery.loaded_bytes,
@@ -121,7 +121,7 @@ fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus 
         ("loaded_bytes", loaded_bytes),
         ("torn_bytes", status.recovery.torn_bytes),
     ];
-    // Only who archives knows how far that is.
+    // Only the server that is archiving knows the archive's progress.
     let archives = ["opening", "archiving", "failing", "stopped"];
     let archives = archives.contains(&status.archive.state.as_str());
     ServerStatus {
@@ -162,8 +162,8 @@ fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus 
     }
 }
 
-/// What keeps the cluster from serving, by node; nothing when every server follows one leader that has
-/// committed an entry.
+/// Returns why the cluster is not serving, or `None` if all servers follow the same leader and it has committed an
+/// entry.
 pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option<String> {
     let mut leader: Option<(&NodeId, &str)> = None;
     for (node, answer) in answers {
@@ -172,9 +172,9 @@ pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option
             Err(error) => return Some(format!("{node}: {error}")),
         };
         match (status.leader.as_deref(), leader) {
-            (None, _) => return Some(format!("{node} is {} and knows no leader", status.role)),
+            (None, _) => return Some(format!("{node} is a {} and has no leader", status.role)),
             (Some(one), Some((other, another))) if one != another => {
-                return Some(format!("{node} follows {one}, {other} follows {another}"));
+                return Some(format!("{node} follows {one}, but {other} follows {another}"));
             }
             (Some(one), _) => leader = Some((node, one)),
         }
@@ -186,12 +186,12 @@ pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option
         .and_then(|(_, answer)| of_shard(answer, shard).ok());
     match status {
         Some(status) if status.role != "leader" => {
-            Some(format!("{leader} is followed but is {}", status.role))
+            Some(format!("all servers follow {leader}, but its role is {}", status.role))
         }
         Some(status) if status.commit == Some(0) => {
-            Some(format!("{leader} leads but has committed nothing"))
+            Some(format!("{leader} is the leader but has committed nothing"))
         }
         Some(_) => None,
-        None => Some(format!("all follow {leader}, which is no node")),
+        None => Some(format!("all servers follow {leader}, which is not a node")),
     }
 }

@@ -1,11 +1,11 @@
-//! Whichever part is ready.
+//! Takes operations from whichever generator is ready.
 
 use super::{Boxed, Owners, earlier};
 use crate::{Context, Generator, Next};
 use checker::Event;
 
-/// Asks the parts in turn and takes the first operation offered; the part after the one that gave the
-/// last operation is asked first, so none starves. Done when all are.
+/// Polls its generators in turn and takes the first operation offered. Polling starts after the generator that produced
+/// the last operation, so none starves. It is done when all of them are.
 pub struct Any {
     parts: Vec<Boxed>,
     owners: Owners<usize>,

@@ -1,4 +1,5 @@
-//! Final reads from every server: lost is what none has, stale is what one hides.
+//! Final reads from every server, which distinguish lost data (no server has it) from stale reads (some server lacks
+//! it).
 
 use super::{Boxed, Retries, earlier};
 use crate::finale::PAUSE;
@@ -6,19 +7,20 @@ use crate::{Context, Generator, Next};
 use checker::{Event, Op, Phase, Ret};
 use std::collections::BTreeSet;
 
-/// A server that fails one read so often is asked no more: some never serve clients.
+/// A server is skipped after this many failures of one read, because some servers never serve clients.
 const TRIES: u32 = 3;
 
-/// Runs its part, then asks all other servers for what that has read. Where a list is not equally long everywhere, the server
-/// with the longest is asked once more: a history names no servers, and only a later read shows that an element is not gone.
+/// Runs the inner generator, then repeats its successful reads on all other servers. If servers return lists of
+/// different lengths, the server with the longest is read once more: a history does not name servers, so only a later
+/// read shows that an element was not lost.
 ///
-/// Threads are dealt to the servers in turn, and there is one at least for each.
+/// Threads are assigned to servers round-robin, and each server has at least one.
 pub struct EveryServer {
     part: Boxed,
     threads: u64,
     round: Round,
     reads: Vec<Read>,
-    /// By server: places in `reads`, with the tries that are left.
+    /// For each server, the pending reads as indexes into `reads`, with their remaining attempts.
     due: Vec<Retries<(usize, u32)>>,
     given_up: BTreeSet<usize>,
 }
@@ -32,7 +34,7 @@ enum Round {
 
 struct Read {
     op: Op,
-    /// The greatest length that was answered, and by which server.
+    /// The greatest length that was returned, and the server that returned it.
     longest: (usize, usize),
     differs: bool,
 }
@@ -49,7 +51,7 @@ impl EveryServer {
         }
     }
 
-    /// The servers, counted from 0, that have not answered all that they were to.
+    /// Returns the indexes of the servers that have not completed all of their reads.
     pub fn unheard(&self) -> impl Iterator<Item = usize> {
         (0..self.due.len()).filter(|server| {
             self.round == Round::Part
@@ -97,7 +99,7 @@ impl Generator for EveryServer {
             };
             match (next, self.round) {
                 (Next::Done, Round::Part) => {
-                    // Lists tell what is lost: they come first, in case the time runs out.
+                    // Lists reveal lost writes, so read them first in case time runs out.
                     self.reads
                         .sort_by_key(|read| !matches!(read.op, Op::List { .. }));
                     self.begin(Round::Others, |read, server| read.longest.1 != server);

@@ -1,17 +1,17 @@
-//! Ends a part after a number of operations or a time.
+//! Limits a generator by operation count or by time.
 
 use super::{Boxed, earlier, nanos};
 use crate::{Context, Generator, Next};
 use checker::Event;
 use std::time::Duration;
 
-/// At most so many operations.
+/// Stops the inner generator after a number of operations.
 pub struct Limit {
     part: Boxed,
     left: u64,
 }
 
-/// At most so long, from the first time it is asked. Operations in flight at the end still complete.
+/// Stops the inner generator after a duration, measured from its first poll. Operations in flight still complete.
 pub struct TimeLimit {
     part: Boxed,
     limit: u64,

@@ -1,4 +1,4 @@
-//! A random choice among parts.
+//! A weighted random choice among generators.
 
 use super::{Boxed, Owners, earlier};
 use crate::{Context, Generator, Next};
@@ -6,8 +6,8 @@ use checker::Event;
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// Each operation comes from a part chosen at random by weight. When the chosen part has nothing now,
-/// the others are asked in their order; a part that is done drops out.
+/// Takes each operation from a generator chosen at random by weight. If that one has nothing to offer, the others are
+/// polled in order. A generator that is done is removed.
 pub struct Mix {
     parts: Vec<(u32, Option<Boxed>)>,
     owners: Owners<usize>,
@@ -15,7 +15,7 @@ pub struct Mix {
 }
 
 impl Mix {
-    /// A weight of 0 means: only when the others have nothing.
+    /// Creates a mix of weighted generators. One with weight 0 is used only when the others have nothing to offer.
     pub fn new(parts: impl IntoIterator<Item = (u32, Boxed)>, rng: Pcg64) -> Self {
         Self {
             parts: parts
@@ -49,7 +49,7 @@ impl Mix {
 impl Generator for Mix {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         if ctx.free.is_empty() {
-            // Draws nothing from the stream: the plan must not depend on how often it is asked.
+            // Do not draw a random number: the plan must not depend on how often the generator is polled.
             return if self.parts.iter().any(|(_, part)| part.is_some()) {
                 Next::Pending { until: None }
             } else {
@@ -69,7 +69,7 @@ impl Generator for Mix {
                     return Next::Op(process, op);
                 }
                 Next::Pending { until } => pending = Some(earlier(pending.flatten(), until)),
-                // Kept until its last operation has completed: it may want to know.
+                // Keep the generator until its last operation completes, so that it observes the result.
                 Next::Done if self.owners.0.values().any(|owner| *owner == at) => {}
                 Next::Done => self.parts[at].1 = None,
             }

@@ -1,21 +1,21 @@
-//! Generators that make or combine generators.
+//! Basic generators, and combinators that compose them.
 //!
-//! | what | generator |
+//! | purpose | generator |
 //! |---|---|
-//! | these operations, then nothing | [`Sequence`] |
-//! | operations from a function, endless | [`Endless`] |
+//! | a fixed list of operations | [`Sequence`] |
+//! | an endless stream from a function | [`Endless`] |
 //! | one of several, by weight | [`Mix`] |
 //! | whichever is ready | [`Any`] |
-//! | only these threads; each its own threads | [`OnThreads`], [`reserve`] |
-//! | at a total rate; with a gap between operations | [`Stagger`], [`Delay`] |
-//! | at most n operations; at most so long | [`Limit`], [`TimeLimit`] |
-//! | one after the other, with a barrier; a wait | [`Phases`], [`Sleep`] |
+//! | restrict to some threads; give each generator its own threads | [`OnThreads`], [`reserve`] |
+//! | limit the total rate; leave a gap between operations | [`Stagger`], [`Delay`] |
+//! | limit the number of operations; limit the duration | [`Limit`], [`TimeLimit`] |
+//! | run in sequence, with a barrier; wait | [`Phases`], [`Sleep`] |
 //! | many keys, a group of threads on each | [`PerKey`] |
-//! | each operation until it succeeds | [`UntilOk`] |
-//! | the same reads from all other servers | [`EveryServer`] |
+//! | retry each operation until it succeeds | [`UntilOk`] |
+//! | repeat reads on all other servers | [`EveryServer`] |
 //!
-//! A combinator hands an event only to the part that made its operation, so parts need not tell
-//! their own operations from others'.
+//! A combinator passes an event only to the generator that produced its operation, so a generator never sees the
+//! operations of others.
 
 mod any;
 mod every_server;
@@ -45,7 +45,7 @@ use crate::{Context, Generator, Next};
 use checker::{Event, Phase, ProcessId};
 use std::collections::HashMap;
 
-/// A generator behind a pointer, as combinators hold their parts.
+/// A boxed generator, which is how combinators hold their inner generators.
 pub type Boxed = Box<dyn Generator>;
 
 impl Generator for Boxed {
@@ -58,7 +58,7 @@ impl Generator for Boxed {
     }
 }
 
-/// Which part of a combinator made the open operation of a process.
+/// Records which inner generator produced the pending operation of each process.
 #[derive(Debug, Default)]
 struct Owners<T>(HashMap<ProcessId, T>);
 
@@ -67,7 +67,7 @@ impl<T: Copy> Owners<T> {
         self.0.insert(process, part);
     }
 
-    /// The part that an event concerns; a completion ends the claim.
+    /// Returns the generator that an event belongs to. A completion removes the record.
     fn of(&mut self, event: &Event) -> Option<T> {
         match event.phase {
             Phase::Invoke => self.0.get(&event.process).copied(),
@@ -80,7 +80,7 @@ impl<T: Copy> Owners<T> {
     }
 }
 
-/// The earlier of two moments at which to ask again; `None` is never.
+/// Returns the earlier of two wake-up times, where `None` means never.
 fn earlier(a: Option<u64>, b: Option<u64>) -> Option<u64> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),

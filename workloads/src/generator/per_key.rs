@@ -1,7 +1,7 @@
 //! Many keys, each used by a group of threads until its generator is done, then replaced.
 //!
-//! Short-lived keys keep judging cheap: linearizability is decided per key, and its cost grows with
-//! the operations that crashed on one key.
+//! Short-lived keys keep checking cheap: linearizability is checked per key, and its cost grows with the number of
+//! indefinite operations on a key.
 
 use super::{Boxed, Owners, earlier};
 use crate::{Context, Generator, Next};
@@ -14,14 +14,14 @@ pub struct PerKey<K, M> {
     make: M,
     threads_per_key: u64,
     groups: Vec<Group>,
-    /// The group and its serial: events of a replaced key's operations go nowhere.
+    /// The group and its serial number, so that events for a key that has been replaced are dropped.
     owners: Owners<(usize, u64)>,
     free: Vec<ProcessId>,
 }
 
 #[derive(Default)]
 struct Group {
-    /// Counts the keys that this group has had.
+    /// Number of keys that this group has used.
     serial: u64,
     part: Option<Boxed>,
     /// Whether the keys ran out for this group.
@@ -33,7 +33,7 @@ where
     K: Iterator<Item = Key> + Send,
     M: FnMut(&Key) -> Boxed + Send,
 {
-    /// `keys` names the keys in the order of use; `make` makes the generator of one.
+    /// `keys` lists the keys in order of use, and `make` creates the generator for one key.
     pub fn new(
         keys: impl IntoIterator<Item = Key, IntoIter = K>,
         threads_per_key: u64,
@@ -49,7 +49,7 @@ where
         }
     }
 
-    /// Asks the generator of a group's key, taking new keys as old ones end.
+    /// Polls the generator of a group's key, moving on to the next key when it is done.
     fn ask(&mut self, at: usize, ctx: &Context<'_>) -> Next {
         let group = &mut self.groups[at];
         loop {

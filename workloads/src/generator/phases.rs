@@ -1,4 +1,4 @@
-//! One part after the other.
+//! Runs generators in sequence.
 
 use super::{Boxed, Owners, nanos};
 use crate::{Context, Generator, Next};
@@ -6,14 +6,14 @@ use checker::Event;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Runs its parts one after the other. A part starts only when every operation of the one before has
-/// completed: a barrier.
+/// Runs generators in sequence, with a barrier between them: each starts only when all operations of the previous one
+/// have completed.
 pub struct Phases {
     parts: VecDeque<Boxed>,
     open: Owners<()>,
 }
 
-/// Makes nothing for a while, then is done: a quiet phase.
+/// Produces no operations for a while, and then is done.
 #[derive(Debug)]
 pub struct Sleep {
     length: u64,

@@ -1,4 +1,4 @@
-//! How fast operations come.
+//! Controls the rate of operations.
 
 use super::{Boxed, nanos};
 use crate::{Context, Generator, Next};
@@ -7,11 +7,11 @@ use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::time::Duration;
 
-/// After a stall, at most this much of the schedule is caught up in one burst.
+/// Maximum backlog of the schedule, in nanoseconds, that is made up in one burst after a stall.
 const CATCH_UP: u64 = 100_000_000;
 
-/// Spreads operations at random over time at a total rate (all threads together): the gaps are uniform
-/// between nothing and twice the mean.
+/// Spreads operations randomly over time at a total rate across all threads. The gaps are uniformly distributed between
+/// zero and twice the mean.
 pub struct Stagger {
     part: Boxed,
     gap_max: u64,
@@ -19,7 +19,7 @@ pub struct Stagger {
     rng: Pcg64,
 }
 
-/// Leaves at least so much time between the starts of two operations.
+/// Leaves a minimum gap between the starts of two operations.
 pub struct Delay {
     part: Boxed,
     gap: u64,
@@ -27,7 +27,7 @@ pub struct Delay {
 }
 
 impl Stagger {
-    /// A rate of 0 is no limit.
+    /// Creates the rate limiter. A rate of 0 means unlimited.
     pub fn new(ops_per_second: f64, part: Boxed, rng: Pcg64) -> Self {
         let gap_max = if ops_per_second > 0.0 {
             (2e9 / ops_per_second) as u64
@@ -53,7 +53,7 @@ impl Generator for Stagger {
         let next = self.part.next(ctx);
         if matches!(next, Next::Op(..)) && self.gap_max > 0 {
             let gap = self.rng.random_range(0..=self.gap_max);
-            // From the moment it was due, not from now: else every late tick would lower the rate.
+            // Count from the scheduled time rather than from now, or every late poll would lower the rate.
             self.due = self.due.max(ctx.time.saturating_sub(CATCH_UP)) + gap;
         }
         next

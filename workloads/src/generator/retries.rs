@@ -1,4 +1,4 @@
-//! Things that are tried until they succeed: which are due, who tries them, and which come again.
+//! A retry queue for generators, which tracks the items that are waiting and those in flight.
 
 use super::nanos;
 use crate::{Context, Next};
@@ -6,10 +6,10 @@ use checker::{Event, Op, Phase, ProcessId};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Each thing is tried by one process at a time.
+/// A queue of items to attempt. Each item is attempted by one process at a time.
 #[derive(Debug)]
 pub(crate) struct Retries<T> {
-    /// With the time before which none is tried.
+    /// The waiting items, each with the earliest time of its next attempt.
     waiting: VecDeque<(u64, T)>,
     tried: BTreeMap<ProcessId, T>,
 }
@@ -22,8 +22,8 @@ impl<T> Retries<T> {
         }
     }
 
-    /// Has the first thing tried that is due. `start` gets the first free process, and may choose another. Done when nothing
-    /// is left to try.
+    /// Starts the first item that is due. `start` receives the first free process, and may choose another. Returns
+    /// `Done` when no items are left.
     pub fn next(
         &mut self,
         ctx: &Context<'_>,
@@ -45,12 +45,12 @@ impl<T> Retries<T> {
         Next::Op(process, op)
     }
 
-    /// Whether nothing waits and nothing is being tried.
+    /// Returns whether no item is waiting or in flight.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.tried.is_empty()
     }
 
-    /// What was tried, if this is how that went.
+    /// If this event completes an attempt, removes and returns its item.
     pub fn ended(&mut self, event: &Event) -> Option<T> {
         match event.phase {
             Phase::Invoke => None,
@@ -58,13 +58,13 @@ impl<T> Retries<T> {
         }
     }
 
-    /// Has a thing tried again, so long after this event.
+    /// Schedules another attempt for `pause` after this event.
     pub fn again(&mut self, event: &Event, pause: Duration, thing: T) {
         let at = event.time.saturating_add(nanos(pause));
         self.waiting.push_back((at, thing));
     }
 
-    /// The same, before all others that are due then.
+    /// Like [`Self::again`], but puts the item at the front of the queue.
     pub fn again_first(&mut self, event: &Event, pause: Duration, thing: T) {
         self.again(event, pause, thing);
         self.waiting.rotate_right(1);

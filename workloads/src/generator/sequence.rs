@@ -1,16 +1,16 @@
-//! Operations one after the other, given as a list or by a function.
+//! Generators that take their operations from a list or from a function.
 
 use crate::{Context, Generator, Next};
 use checker::{Op, ProcessId};
 
-/// Gives each operation once, in order, to whichever process is free. A process need not wait for the
-/// others: for that, see [`Phases`](super::Phases).
+/// Emits each operation once, in order, to any free process. It does not wait for earlier operations to complete: use
+/// [`Phases`](super::Phases) for that.
 #[derive(Debug)]
 pub struct Sequence {
     ops: std::vec::IntoIter<Op>,
 }
 
-/// Gives what a function makes, for ever: the function is told when and for which process.
+/// Emits the operations that a function returns, forever.
 pub struct Endless<F> {
     make: F,
 }
@@ -23,7 +23,7 @@ impl Sequence {
         }
     }
 
-    /// A single operation.
+    /// Creates a sequence of one operation.
     pub fn once(op: Op) -> Self {
         Self::new([op])
     }
@@ -34,12 +34,12 @@ impl Generator for Sequence {
         if self.ops.len() == 0 {
             return Next::Done;
         }
-        ctx.offer(|_| self.ops.next().expect("one is left"))
+        ctx.offer(|_| self.ops.next().expect("the sequence is not empty"))
     }
 }
 
 impl<F: FnMut(u64, ProcessId) -> Op + Send> Endless<F> {
-    /// `make` gets the time (nanoseconds since the start) and the process.
+    /// `make` receives the time, in nanoseconds since the start, and the process.
     pub fn new(make: F) -> Self {
         Self { make }
     }

@@ -1,4 +1,4 @@
-//! Generators in virtual time. The scripts show `time-in-ms process operation`.
+//! Tests of generators in virtual time. Each line of a script is `time-in-ms process operation`.
 
 use super::*;
 use crate::seed;
@@ -23,7 +23,7 @@ fn simulation(threads: u64) -> Simulation {
     }
 }
 
-/// The invocations, a line each.
+/// Formats the invocations, one per line.
 fn script(history: &History) -> String {
     let invocations = history
         .events
@@ -128,7 +128,7 @@ fn a_mix_chooses_by_weight_and_goes_on_with_what_is_left() {
     let twos = first.iter().filter(|key| **key == 2).count();
     assert!(
         (4..=18).contains(&twos),
-        "{twos} of 40 were of weight 1 in 4"
+        "{twos} of 40 came from the generator with a quarter of the weight"
     );
 }
 
@@ -186,7 +186,8 @@ fn a_crashed_process_is_replaced_and_keeps_its_thread() {
         .expect("no process is used after a crash");
 }
 
-/// Feeds a generator by hand: the answer to each operation, in order of invocation.
+/// Drives `UntilOk` with these outcomes, in order of invocation. Returns the time in ms, the process and the key of
+/// each attempt.
 fn until_ok(mut answers: Vec<Phase>) -> Vec<(u64, u64, i64)> {
     let mut generator = UntilOk::new([read(1), read(2)], 3, Duration::from_millis(100));
     let mut asked = Vec::new();
@@ -218,7 +219,7 @@ fn until_ok(mut answers: Vec<Phase>) -> Vec<(u64, u64, i64)> {
                     });
                 }
             }
-            Next::Pending { until } => time = until.expect("only a pause is waited for"),
+            Next::Pending { until } => time = until.expect("the generator waits only for a pause"),
             Next::Done => return asked,
         }
     }

@@ -1,11 +1,11 @@
-//! Parts that use only some of the worker threads.
+//! Restricts generators to some of the worker threads.
 
 use super::{Any, Boxed};
 use crate::{Context, Generator, Next};
 use checker::{Event, ProcessId};
 use std::ops::Range;
 
-/// Shows its part only the free processes of some threads.
+/// Offers the inner generator only the free processes of a range of threads.
 pub struct OnThreads {
     threads: Range<u64>,
     part: Boxed,
@@ -22,8 +22,7 @@ impl OnThreads {
     }
 }
 
-/// Gives each part so many threads of its own, counted from thread 0; the last part, given apart, has
-/// the rest.
+/// Reserves the given number of threads for each generator, starting at thread 0. `rest` gets the remaining threads.
 pub fn reserve(parts: impl IntoIterator<Item = (u64, Boxed)>, rest: Boxed) -> Any {
     let mut first = 0;
     let mut all: Vec<Boxed> = Vec::new();

@@ -1,13 +1,13 @@
-//! Repeats each operation until it succeeds: the final reads.
+//! Retries each operation until it succeeds. Used for the final reads.
 
 use super::Retries;
 use crate::{Context, Generator, Next};
 use checker::{Event, Op, Phase, ProcessId};
 use std::time::Duration;
 
-/// Tries each operation until it has succeeded once, several at a time, at most `tries` times each,
-/// with a pause between two tries of the same one. A repeated try goes to another thread where one is
-/// free, as that one probably talks to another node. Only for operations that may be repeated.
+/// Attempts each operation until it succeeds, at most `tries` times, with a pause between attempts. Different
+/// operations run concurrently. A retry goes to another thread if one is free, because that thread probably uses
+/// another node. The operations must be safe to repeat.
 #[derive(Debug)]
 pub struct UntilOk {
     tries: Retries<Try>,

@@ -21,7 +21,7 @@ pub(in crate::described) struct Catalog {
 struct State {
     backups: Vec<Backup>,
     attempts: u32,
-    /// How many of the backups are of clusters that have been lost.
+    /// Number of backups, from the start of the list, that belong to clusters that have been lost.
     of_lost_clusters: usize,
 }
 
@@ -36,7 +36,7 @@ impl Catalog {
         self.state.lock().backups.clone()
     }
 
-    /// Returns the highest number that a backup has had.
+    /// Returns the highest backup number assigned so far.
     pub fn attempts(&self) -> u32 {
         self.state.lock().attempts
     }
@@ -46,7 +46,8 @@ impl Catalog {
         state.backups[state.of_lost_clusters..].last().cloned()
     }
 
-    /// Returns what the attempt that is under way may be an increment to. A failed attempt may have consumed changes.
+    /// Returns the base for an incremental backup in the current attempt. There is none after a failed attempt, which
+    /// may have consumed changes.
     pub fn next_base(&self) -> Option<Backup> {
         let attempts = self.attempts();
         self.newest().filter(|newest| newest.number + 1 == attempts)

@@ -1,4 +1,4 @@
-//! Where backups are on a node, and how they get to another one.
+//! Stores backups on a node, and copies them between nodes.
 
 use crate::Result;
 use crate::backups::Backup;
@@ -6,7 +6,7 @@ use crate::described::OnNode;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Maximum number of bytes that pass through the controller at a time, between two other machines.
+/// Maximum number of bytes that the controller relays at a time between two remote machines.
 const CHUNK_BYTES: u64 = 16 << 20;
 
 fn root(node: &OnNode) -> PathBuf {
@@ -28,7 +28,7 @@ async fn recreate(node: &OnNode, directory: PathBuf) -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// Deletes those of the backups up to number `last` that are not to be kept.
+/// Deletes the backups up to number `last`, except those in `kept`.
 pub async fn remove_except(node: &OnNode, last: u32, kept: &[u32]) -> Result<()> {
     if kept.is_empty() {
         return Ok(node.node().remove_folder(&root(node)).await?);

@@ -1,4 +1,5 @@
-//! What a description must satisfy beyond its form: fields that fit together, and names that mean something where they stand.
+//! Semantic validation of a description: fields must be consistent, and each placeholder must be defined where it is
+//! used.
 
 use super::{Addresses, Ask, Description, Extensions, Nothing, Of, Template};
 use crate::described::answer::Place;
@@ -8,11 +9,11 @@ use crate::described::{nodes, steps};
 use std::path::Path;
 use text::similar;
 
-/// An error says where something is wrong, as a path in the file, and what.
+/// An error holds the path of the invalid field and the problem.
 type Checked = Result<(), (String, String)>;
 
-const NO_COMMAND: &str = "a list is needed: the program, then its arguments";
-/// Names on a node.
+const NO_COMMAND: &str = "expected a list of the program and its arguments";
+/// Placeholders that are defined on a node.
 const NODE: [&str; 15] = [
     "node",
     "number",
@@ -30,9 +31,9 @@ const NODE: [&str; 15] = [
     "others",
     "majority",
 ];
-/// Names that are known before a run, besides the settings.
+/// Placeholders that are known before a run, besides the settings.
 const STATIC: [&str; 2] = ["here", "port"];
-/// Further names that are the same on all nodes.
+/// Additional placeholders that have the same value on all nodes.
 const CLUSTER: [&str; 7] = [
     "run",
     "shared",
@@ -55,12 +56,12 @@ fn refuse(path: &str, problem: impl Into<String>) -> Checked {
     Err((path.to_owned(), problem.into()))
 }
 
-/// Checks every name in the texts of a field.
+/// Checks every placeholder in the templates of a field.
 fn texts<'t>(path: &str, all: impl IntoIterator<Item = &'t Template>, known: Check) -> Checked {
     at(path, all.into_iter().try_for_each(|text| text.check(known)))
 }
 
-/// The same for requests, in which places of the answer can be named too.
+/// Checks requests, in which response selectors are also valid placeholders.
 fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Ask>, known: Check) -> Checked {
     let known = |name: &Name| match name.name.parse::<Place>() {
         Ok(_) => Ok(()),
@@ -73,7 +74,7 @@ fn is_mount_point(path: &str) -> bool {
     path.starts_with('/') && Path::new(path).file_name().is_some()
 }
 
-/// What may have been meant, and all that is known.
+/// Formats a spelling suggestion and the list of known names.
 fn known_instead(name: &str, known: &[&str]) -> String {
     let hint = similar::hint(name, known.iter().copied());
     format!("{hint}; known: {}", known.join(", "))
@@ -83,12 +84,12 @@ impl Description {
     pub(super) fn check(&self) -> Checked {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         if self.system.is_empty() || !self.system.chars().all(is_plain) {
-            let problem = "a name of letters, digits, '-', '_' and '.' is needed";
+            let problem = "expected a name made of letters, digits, '-', '_' and '.'";
             return refuse("system", problem);
         }
         if let Some(maelstrom) = &self.maelstrom {
             if self.server.start != maelstrom.program || self.client.is_some() {
-                let problem = "its program is server and client: neither `server.start` nor `client` are needed";
+                let problem = "a Maelstrom program needs neither `server.start` nor `client`; remove them";
                 return refuse("maelstrom", problem);
             }
             if maelstrom.program.is_empty() {
@@ -96,7 +97,7 @@ impl Description {
             }
         }
         if self.port == 0 {
-            let problem = "a port is needed: where its servers listen for clients";
+            let problem = "set the port on which the servers listen for clients";
             return refuse("port", problem);
         }
         self.check_image()?;
@@ -146,7 +147,7 @@ impl Description {
         if let Some(members) = &extensions.members {
             members.check().map_err(of)?;
         } else if extensions.wipe.as_ref().is_some_and(|wipe| wipe.replace) {
-            return refuse("wipe.replace", "it needs the section `members`");
+            return refuse("wipe.replace", "this field needs the section `members`");
         }
         let backup = extensions.backup.as_ref();
         backup.map_or(Ok(()), |backup| backup.check(&self.settings).map_err(of))
@@ -185,15 +186,15 @@ impl Description {
     fn check_image(&self) -> Checked {
         let (server, has_none) = (&self.server, self.image_name().is_none());
         if self.image.is_some() && self.root.is_some() {
-            refuse("root", "there is an `image` as well: one of them is enough")
+            refuse("root", "set either `image` or `root`, not both")
         } else if self.root.as_deref() == Some("") {
-            refuse("root", "the path of a folder is needed")
+            refuse("root", "expected the path of a directory")
         } else if has_none && server.entrypoint.is_some() {
-            refuse("server.entrypoint", "it needs an `image`")
+            refuse("server.entrypoint", "this field needs an `image`")
         } else if has_none && !server.mounts.is_empty() {
-            refuse("server.mounts", "they need an `image` or a `root`")
+            refuse("server.mounts", "this field needs an `image` or a `root`")
         } else if !server.mounts.keys().all(|path| is_mount_point(path)) {
-            let problem = "each begins with a whole path in the image, such as /var/lib/db";
+            let problem = "each key must be an absolute path in the image, such as /var/lib/db";
             refuse("server.mounts", problem)
         } else {
             Ok(())
@@ -217,7 +218,7 @@ impl Description {
             return Ok(());
         };
         if !self.operations.is_empty() {
-            let problem = "there is a program, and requests as well: one of them is enough";
+            let problem = "set either `client` or `operations`, not both";
             return refuse("client", problem);
         }
         let in_list = self.names(&[&STATIC, &CLUSTER, &PEER]);
@@ -239,7 +240,7 @@ impl Description {
         };
         texts("client.program", &client.program, &known)?;
         if client.program.is_empty() || client.parallel == 0 {
-            let problem = "a command is needed, and `parallel` of 1 at least";
+            let problem = "the command must not be empty, and `parallel` must be at least 1";
             return refuse("client.program", problem);
         }
         Ok(())
@@ -247,7 +248,7 @@ impl Description {
 
     fn check_operations(&self) -> Checked {
         if self.operations.is_empty() && self.client.is_none() && self.maelstrom.is_none() {
-            let problem = "requests for operations are needed, or a client program";
+            let problem = "define a request for each operation, or a client program";
             return refuse("operations", problem);
         }
         for (name, ask) in &self.operations {
@@ -257,7 +258,7 @@ impl Description {
                 return refuse(path, format!("no such operation{known}"));
             };
             if ask.events.is_some() != (name == "watch") {
-                let problem = "`watch` needs `events`, and no other operation has them";
+                let problem = "`watch` needs `events`, which no other operation accepts";
                 return refuse(path, problem);
             }
             requests(path, [ask], &self.node_names(&[&OPERATION, own]))?;
@@ -269,31 +270,31 @@ impl Description {
         for (name, ask) in &self.own {
             let path = &format!("own.{name}");
             if self.client.is_some() {
-                return refuse(path, "a client program names its reads in `client.own`");
+                return refuse(path, "a client program must list its reads in `client.own`");
             }
             if !["read", "list", "elements"].contains(&name.as_str()) {
                 return refuse(path, "no such read; known: read, list, elements");
             }
             if ask.value.is_none() {
-                let problem = "`value` is needed: where the answer has what was read";
+                let problem = "`value` is needed to select the value that was read from the response";
                 return refuse(path, problem);
             }
             requests(path, [ask], &self.node_names(&[&OPERATION]))?;
         }
         let mut named = self.client.iter().flat_map(|client| &client.own);
         if let Some(name) = named.find(|name| !["read", "list"].contains(&name.as_str())) {
-            let problem = format!("`{name}` is no read; known: read, list");
+            let problem = format!("`{name}` is not a read; known: read, list");
             return refuse("client.own", problem);
         }
         Ok(())
     }
 
-    /// Requests that go to a command or to the client program stand where these can serve them.
+    /// Checks that `command` and `client` requests appear only where they are supported.
     fn check_senders(&self) -> Checked {
         let is_local = |ask: &Ask| !ask.command.is_empty() || !ask.client.is_empty();
         for (path, asks) in [("operations", &self.operations), ("own", &self.own)] {
             if let Some((name, _)) = asks.iter().find(|(_, ask)| is_local(ask)) {
-                let problem = "an operation is a request over the network; for anything else write a client program";
+                let problem = "an operation must be a network request; for anything else, write a client program";
                 return refuse(&format!("{path}.{name}"), problem);
             }
         }
@@ -313,7 +314,7 @@ impl Description {
                 return refuse(path, "`client` needs a client program");
             }
             if path == "server.status" && asks.iter().any(|ask| !ask.command.is_empty()) {
-                let problem = "it is asked too often for a `command`; use a request or `client`";
+                let problem = "the status is polled too often for a `command`; use a request or `client`";
                 return refuse(path, problem);
             }
         }
@@ -331,8 +332,8 @@ impl Description {
         let all = server.start.iter().chain(commands.flatten());
         let mut names = all.chain(server.texts_on_node()).flat_map(Template::names);
         if server.addresses == Addresses::Own && names.any(|name| name.name == "first.addr") {
-            let problem = "with `own` addresses servers reach the first one at `{first:PORT}`: by `{first.addr}` they \
-                           would pass by what cuts their links";
+            let problem = "with `own` addresses servers must reach the first one at `{first:PORT}`; `{first.addr}` \
+                           would bypass the proxies that cut their links";
             return refuse("server.addresses", problem);
         }
         texts("server.version", &server.version, on_node)?;
@@ -340,7 +341,7 @@ impl Description {
         if let Some(late) = server.late_after
             && !(1..=30_000).contains(&late.0.as_millis())
         {
-            return refuse("server.late-after", "1ms to 30s are allowed");
+            return refuse("server.late-after", "must be between 1ms and 30s");
         }
         texts("server.keeps-entries", &server.keeps_entries, on_node)?;
         for (i, command) in server.prepare.iter().enumerate() {
@@ -359,7 +360,7 @@ impl Description {
             let known = self.names(&[&NODE, &PEER]);
             texts(&format!("server.lists.{name}"), [&list.each], &known)?;
         }
-        // A text hides the list of the same name, and must not expand to itself.
+        // An entry of `texts` shadows the list of the same name, and must not expand to itself.
         let lists = server
             .lists
             .keys()
@@ -383,7 +384,7 @@ impl Description {
         self.names(&[&more.concat(), &NODE, &defined])
     }
 
-    /// Refuses names that mean nothing in a place where these do, and the settings.
+    /// Returns a check that accepts only these placeholders and the settings.
     fn names(&self, known: &[&[&str]]) -> impl Fn(&Name) -> Result<(), String> + use<> {
         let mut known = Vec::from_iter(known.concat().into_iter().map(str::to_owned));
         known.extend(self.settings.keys().map(|key| format!("set.{key}")));
@@ -393,7 +394,7 @@ impl Description {
                 return Ok(());
             }
             let known = known_instead(name, &Vec::from_iter(known.iter().map(String::as_str)));
-            Err(format!("`{{{name}}}` means nothing here{known}"))
+            Err(format!("`{{{name}}}` is not defined here{known}"))
         }
     }
 }
@@ -404,7 +405,7 @@ mod tests {
     fn an_unknown_name_in_a_variable_is_refused_in_its_place() {
         let text = "system: a\nport: 1\nserver:\n  start: [a]\n  environment:\n    ID: '{nod}'";
         let refusal = super::Description::parse(text, "a.yaml").unwrap_err();
-        let expected = "a.yaml:6:9: server.environment.ID: `{nod}` means nothing here";
+        let expected = "a.yaml:6:9: server.environment.ID: `{nod}` is not defined here";
         assert!(refusal.to_string().starts_with(expected), "{refusal}");
     }
 }

@@ -42,7 +42,7 @@ pub struct LogRules {
 }
 
 impl Extensions {
-    /// Reads them from the text of a description that came from `origin`.
+    /// Parses the extension sections from the text of a description. `origin` names its source in errors.
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let refuse = |error: text::yaml::Error| Error::Setting(error.to_string());
         let document = Document::new(text, origin).map_err(refuse)?;
@@ -60,7 +60,7 @@ impl Extensions {
         Ok(extensions)
     }
 
-    /// Returns whether a server that has lost its data returns by a restart.
+    /// Returns whether a server that has lost its data rejoins by simply restarting.
     pub(crate) fn rejoins_empty(&self) -> bool {
         self.wipe.as_ref().is_some_and(|wipe| !wipe.replace)
     }
@@ -81,7 +81,7 @@ impl Extensions {
 impl Description {
     /// Returns the sections that are not fields of this struct.
     pub(crate) fn extensions(&self) -> Extensions {
-        // The text has been checked. That of a description that was built in code is empty.
+        // The text has already been validated. It is empty for a description that was built in code.
         Extensions::parse(&self.text, &self.system).unwrap_or_default()
     }
 }
@@ -161,7 +161,8 @@ impl<'de, M: MapAccess<'de>> MapAccess<'de> for Filter<M> {
     }
 }
 
-/// Reads one of these keys. Any other is refused while it is being read, so that the error has its line.
+/// Deserializes one of these keys. An unknown key is rejected while it is being read, so that the error has its line
+/// number.
 struct KnownKey(&'static [&'static str]);
 
 impl<'de> DeserializeSeed<'de> for KnownKey {
@@ -215,14 +216,14 @@ mod tests {
             ("nodes: [{mounts: {a: b}}]\nimage: a", "absolute"),
             (
                 "nodes: [{start: ['{nodes.0.addr}']}]\nimage: a",
-                "means nothing here",
+                "is not defined here",
             ),
             ("logs: {allow: ['']}", "non-empty"),
             ("snapshots: {installed: ['']}", "non-empty"),
             ("snapshots: {retains: much}", "not a size"),
             (
                 "snapshots: {take: {get: '/{target}'}}",
-                "`{target}` means nothing here",
+                "`{target}` is not defined here",
             ),
             (
                 "members: {list: {get: /}, remove: {get: /}}",
@@ -237,7 +238,7 @@ mod tests {
             ),
             (
                 "backup: {full: {get: '/{base}'}, load: {get: /}}",
-                "`{base}` means nothing here",
+                "`{base}` is not defined here",
             ),
         ] {
             let error = Description::parse(&format!("{STORE}{section}"), "a.yaml").unwrap_err();

@@ -1,4 +1,4 @@
-//! The settings that a description offers: their defaults, and what they may be.
+//! The settings that a description declares, with their defaults and allowed values.
 
 use super::{Description, Name, Template};
 use crate::{Error, SettingDoc};
@@ -10,41 +10,41 @@ use text::similar;
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Setting {
     pub default: Template,
-    /// An environment variable that gives the default, where it is set.
+    /// An environment variable that overrides the default when it is set.
     pub variable: Option<String>,
-    /// A whole number within these bounds.
+    /// If `from` or `to` is set, the value must be an integer within these bounds.
     pub from: Option<u64>,
     pub to: Option<u64>,
     #[serde(default)]
     pub one_of: Vec<Template>,
     pub help: String,
     pub means: Option<Means>,
-    /// It may change how long a recovery takes: values that a tuning holds against the present one.
+    /// Alternative values that tuning compares with the current one, for a setting that may affect recovery time.
     #[serde(default, rename = "try")]
     pub to_try: Vec<Template>,
-    /// For people.
+    /// The effective default, with `{here}` expanded and `variable` applied.
     #[serde(skip)]
     pub(super) default_text: String,
     #[serde(skip)]
     allowed_text: String,
 }
 
-/// What a value means in terms that all systems share.
+/// The meaning of a setting, in system-independent terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Means {
     IntervalEntries,
     IntervalBytes,
     IntervalSeconds,
-    /// The log grows by so many percent of the last checkpoint; 0 for never.
+    /// A checkpoint is due when the log has grown by this percentage of the last checkpoint's size. 0 means never.
     IntervalPercent,
-    /// As Redis has it: seconds, then how many changes there must be, and perhaps more such pairs, of which the first
-    /// is taken for the interval; nothing for never.
+    /// Redis's `save` format: pairs of seconds and a minimum number of changes. The first pair gives the interval. An
+    /// empty value means never.
     IntervalSecondsChanges,
 }
 
 impl Setting {
-    /// Returns a setting that shakedown adds to a description: a number within bounds, or else one of some choices.
+    /// Returns a setting that shakedown adds to a description. `allowed` is either numeric bounds or a list of choices.
     pub(in crate::described) fn built_in(
         default: &str,
         allowed: Result<(u64, u64), &[&str]>,
@@ -71,7 +71,8 @@ impl Setting {
         }
     }
 
-    /// Makes the texts for people. `here` is the value of `{here}` in the default.
+    /// Computes the effective default and the text that lists the allowed values. `here` is the value of `{here}` in
+    /// the default.
     pub(in crate::described) fn complete(&mut self, here: &str) {
         let mut given = self.variable.iter().flat_map(std::env::var);
         let given = given.find(|value| !value.is_empty());
@@ -123,7 +124,7 @@ impl Setting {
 }
 
 impl Description {
-    /// The chosen settings, and the defaults of all others.
+    /// Validates the chosen settings, and adds the defaults of all others.
     pub fn settle(
         &self,
         chosen: &BTreeMap<String, String>,
@@ -151,7 +152,7 @@ impl Description {
         Ok(all.collect())
     }
 
-    /// Whether a setting is told to a server by its command alone, so that one that has run takes another value of it.
+    /// Returns whether a setting reaches the server only through its command line, so that a restart can change it.
     pub fn is_of_the_command(&self, setting: &str) -> bool {
         let is_it = |name: &Name| name.name.strip_prefix("set.") == Some(setting);
         let names_it = |text: &Template| text.names().any(is_it);
@@ -162,7 +163,7 @@ impl Description {
         server.start.iter().any(names_it) && !once.chain(self.client_command()).any(names_it)
     }
 
-    /// For `shakedown list`.
+    /// Returns the documentation of the settings, for `shakedown list`.
     pub fn docs(&'static self) -> Vec<SettingDoc> {
         let docs = self.settings.iter().map(|(key, setting)| SettingDoc {
             key,

@@ -1,4 +1,4 @@
-//! The processes of a client program: started when clients need them, used again, and replaced when they hang.
+//! The process pool of a client program. Processes are started on demand, reused, and replaced when they hang.
 
 use super::process::{Record, Running};
 use crate::client_clocks::ClientClocks;
@@ -18,29 +18,29 @@ use std::time::Duration;
 use testbed::container::{self, Container};
 use tokio::process::Command;
 
-/// A program that owes an answer and has said nothing for so long is taken for hung. Many of them start at once, and on
-/// a busy machine that takes a while.
+/// A process is considered hung if a request is pending and it has been silent for this long. The value is generous
+/// because many processes start at once, which is slow on a busy machine.
 pub(super) const SILENCE: Duration = Duration::from_secs(5);
-/// Processes at a time: a store that answers nobody must not fill the machine with clients that wait for it.
+/// Maximum number of concurrent processes, so that an unresponsive store cannot fill the machine with waiting clients.
 const MOST_PROCESSES: usize = 128;
-/// After so many starts without one answer, the program is not to be relied on.
+/// The program is reported as broken after this many starts without any response.
 const FRUITLESS: u64 = 10;
 
-/// All processes of one run.
+/// All client processes of one run.
 pub struct Programs {
     pub clocks: Option<ClientClocks>,
-    /// Clients that one process serves at a time.
+    /// Number of clients that one process serves concurrently.
     parallel: usize,
     /// The located program, unless its name depends on the run.
     program: Option<String>,
     /// The program and its arguments in the current run.
     command: Mutex<Vec<String>>,
-    /// What it runs in, if not on this machine as it is.
+    /// The container to run the program in, if any.
     container: Mutex<Option<Container>>,
     folder: Mutex<PathBuf>,
-    /// Files that the program needs beside it.
+    /// Files that the program needs in its working directory.
     files: &'static [(&'static str, &'static str)],
-    /// What the processes say on standard error.
+    /// The file that receives the standard error of the processes.
     log: Mutex<Option<PathBuf>>,
     pub(super) idle: Mutex<Vec<Seat>>,
     pub(super) silence: Duration,
@@ -49,14 +49,14 @@ pub struct Programs {
     pub(super) record: Arc<Record>,
 }
 
-/// A place in a process, for one client at a time. The program knows it by its number.
+/// A slot in a process, used by one client at a time. The program identifies it by its number.
 pub(super) struct Seat {
     pub number: u64,
     pub process: Arc<Running>,
 }
 
 impl Programs {
-    /// Checks that the program is there.
+    /// Creates the pool, and checks that the program exists.
     pub fn new(
         description: &'static Description,
         settings: &BTreeMap<String, String>,
@@ -113,7 +113,7 @@ impl Programs {
         }
     }
 
-    /// A new run, with a folder for what the processes say on standard error.
+    /// Starts a new run. The standard error of the processes is logged in the given directory.
     pub fn begin(&self, folder: &Path, deployment: &Deployment) -> Result<()> {
         self.idle.lock().clear();
         let env = deployment.env()?;
@@ -135,7 +135,7 @@ impl Programs {
         Ok(())
     }
 
-    /// Gives the container of the clients, if they have one, its place in the run that has begun.
+    /// Sets the directory and the host names of the client container, if there is one, for the current run.
     pub fn place(&self, folder: &Path, hosts: Vec<(std::net::IpAddr, String)>) {
         if let Some(container) = self.container.lock().as_mut() {
             container.visible.retain(|path| *path != container.folder);
@@ -146,14 +146,16 @@ impl Programs {
         }
     }
 
-    /// Why the history proves nothing, in sentences; nothing if all answers were understood.
+    /// Returns the protocol errors that make the history unreliable, as sentences. Empty if all responses were
+    /// understood.
     pub fn misunderstood(&self) -> Vec<String> {
         let mut why = Vec::new();
         let (count, shown) = &*self.record.misunderstood.lock();
         if *count > 0 {
             let shown = shown.join("; ");
             why.push(format!(
-                "{count} lines of the client program could not be understood: {shown}"
+                "{count} {} from the client program could not be understood: {shown}",
+                if *count == 1 { "line" } else { "lines" }
             ));
         }
         let fruitless = self.record.fruitless.load(Ordering::Relaxed);
@@ -164,7 +166,7 @@ impl Programs {
                 .as_ref()
                 .map(|log| format!("; its errors are in {}", log.display()));
             why.push(format!(
-                "the client program was started {fruitless} times and never answered: does it flush its output after \
+                "the client program was started {fruitless} times and never responded; does it flush its output after \
                  each line?{}",
                 log.unwrap_or_default()
             ));
@@ -187,7 +189,7 @@ impl Programs {
         Ok(seat())
     }
 
-    /// Gives up a process that does not answer, and has the next one start at once.
+    /// Kills an unresponsive process, and starts its replacement immediately.
     pub(super) fn replace(&self, seat: Seat) {
         seat.process.end();
         drop(seat);
@@ -217,7 +219,7 @@ impl Programs {
                 .command(&container::own_program(), command)
                 .map_err(wrong)?;
         }
-        // Whatever ends this program ends that one too: its input closes, and the kernel kills it.
+        // The child never outlives this process: its input closes, and the kernel kills it.
         let child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .args(command)

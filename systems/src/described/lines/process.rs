@@ -1,4 +1,4 @@
-//! One process of a client program: requests go in, and each answer comes to who waits for it.
+//! One process of a client program: writes requests to it, and routes each response to the waiting caller.
 
 use crate::request::Failure;
 use parking_lot::Mutex;
@@ -13,12 +13,13 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Of an answer, and of those that are shown.
+/// Maximum size of a response line.
 const LINE_BYTES: u64 = 16 << 20;
+/// Maximum number of malformed lines to quote, and the maximum length of each.
 const SHOWN: usize = 5;
 const SHOWN_BYTES: usize = 200;
 
-/// An answer, or why the line is none.
+/// A response, or the reason why the line is not one.
 pub(super) type ProgramAnswer = Result<Json, String>;
 
 pub(super) struct Running {
@@ -28,23 +29,23 @@ pub(super) struct Running {
     inbox: Arc<Mutex<Inbox>>,
 }
 
-/// Who waits for an answer of one process.
+/// The requests that are waiting for a response from one process.
 struct Inbox {
-    /// When the program was started, or said something last.
+    /// When the program was started or last produced output.
     heard: Instant,
     waiting: HashMap<u64, oneshot::Sender<ProgramAnswer>>,
-    /// Requests whose answer nobody waits for any more.
+    /// Requests that have timed out.
     given_up: HashSet<u64>,
     ended: bool,
 }
 
-/// What has to be known of the answers when the run is judged.
+/// Statistics on the responses, which are needed when the run is checked.
 #[derive(Default)]
 pub(super) struct Record {
     pub answers: AtomicU64,
-    /// Processes that run.
+    /// Number of running processes.
     pub running: AtomicUsize,
-    /// Processes that were given up before there was any answer.
+    /// Number of processes that were killed before any response had been received.
     pub fruitless: AtomicU64,
     pub misunderstood: Mutex<(u64, Vec<String>)>,
 }
@@ -60,7 +61,7 @@ impl Record {
 }
 
 impl Running {
-    /// Of a child whose input and output are pipes.
+    /// Wraps a child whose standard input and output are pipes.
     pub fn new(mut child: Child, record: &Arc<Record>) -> io::Result<Self> {
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
@@ -89,11 +90,11 @@ impl Running {
 
     pub fn end(&self) {
         self.inbox.lock().ended = true;
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.lock().start_kill();
     }
 
-    /// Sends a request and waits for its answer; nothing if there was none in time.
+    /// Sends a request and waits for its response. Returns `None` on a timeout.
     pub async fn ask(
         &self,
         id: u64,
@@ -105,16 +106,16 @@ impl Running {
         let writing = async { self.input.lock().await.write_all(request.as_bytes()).await };
         let failure = match timeout(limit, writing).await {
             Err(_) => {
-                // It does not read. Half a line may stand there, so nobody else can be served either.
+                // The program is not reading. The pipe may hold a partial line, so no other client can use it either.
                 self.end();
                 Failure::indefinite("client: the program does not read its requests")
             }
-            // A line without its end is no request.
-            Ok(Err(_)) => Failure::definite("client: the program has ended"),
-            Ok(Ok(())) if self.has_ended() => Failure::indefinite("client: the program has ended"),
+            // A line without its newline is not a request, so this failure is definite.
+            Ok(Err(_)) => Failure::definite("client: the program has exited"),
+            Ok(Ok(())) if self.has_ended() => Failure::indefinite("client: the program has exited"),
             Ok(Ok(())) => match timeout(limit, answer).await {
                 Ok(Ok(answer)) => return Ok(Some(answer)),
-                Ok(Err(_)) => Failure::indefinite("client: the program ended before it answered"),
+                Ok(Err(_)) => Failure::indefinite("client: the program exited before it responded"),
                 Err(_) => {
                     let mut inbox = self.inbox.lock();
                     inbox.given_up.insert(id);
@@ -128,7 +129,7 @@ impl Running {
     }
 }
 
-/// Hands each answer to whom it is for, until the program ends.
+/// Delivers each response to its caller until the program exits.
 async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, record: Arc<Record>) {
     let mut output = BufReader::new(output).take(LINE_BYTES);
     let mut line = Vec::new();
@@ -152,20 +153,20 @@ impl Inbox {
         if let Some(id) = answer["id"].as_u64() {
             if let Some(waiting) = self.waiting.remove(&id) {
                 record.answers.fetch_add(1, Ordering::Relaxed);
-                // Who has given up in this moment finds it late, as it is.
+                // If the caller has just timed out, the response is dropped as late.
                 let _ = waiting.send(Ok(answer));
             } else if !self.given_up.remove(&id) {
-                wrong("nothing with this `id` was asked, or it was answered before");
+                wrong("no request has this `id`, or it was already answered");
             }
         } else if !said.is_empty() {
             wrong("expected an object with the `id` of a request");
-            // It can only be meant for the one who waits.
+            // With a single pending request, the line must be the response to it.
             if self.waiting.len() == 1
                 && let Some((_, waiting)) = self.waiting.drain().next()
             {
                 let said = text::shown::short(said, SHOWN_BYTES);
                 let _ = waiting.send(Err(format!(
-                    "an answer that is no JSON with an `id`: {said}"
+                    "the response is not a JSON object with an `id`: {said}"
                 )));
             }
         }

@@ -108,7 +108,7 @@ fn a_placeholder_is_refused_only_where_it_has_no_value() {
     let error = parse("jar: ['{run}.jar']", READ).unwrap_err();
     assert!(error.contains("known: here, port"), "{error}");
     let error = parse("texts: {all: {first: '{all}', others: ''}}", READ).unwrap_err();
-    assert!(error.contains("`{all}` means nothing here"), "{error}");
+    assert!(error.contains("`{all}` is not defined here"), "{error}");
 }
 
 #[test]

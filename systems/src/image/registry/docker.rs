@@ -12,7 +12,7 @@ use testbed::tree::at;
 
 /// The key under which `docker login` stores the login for Docker Hub.
 const HUB_LOGIN: &str = "https://index.docker.io/v1/";
-/// A credential helper may wait for a keyring that nobody unlocks.
+/// Timeout of a credential helper, which may otherwise wait forever for a locked keyring.
 const HELPER_TIMEOUT_SECONDS: &str = "30";
 
 pub struct Config {

@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use std::io;
 use std::time::{Duration, SystemTime};
 
-/// Maximum number of bytes to read of an error's body.
+/// Maximum number of bytes to read from the body of an error response.
 const MAX_BODY_BYTES: usize = 16 << 10;
 
 pub struct Failure {

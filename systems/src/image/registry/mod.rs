@@ -1,4 +1,4 @@
-//! Pulls from a registry, by the distribution protocol of OCI.
+//! Pulls images from a registry with the OCI distribution protocol.
 //!
 //! Transient failures are retried (`failure`), and interrupted downloads resume, even in a later pull. Logins and certificates
 //! come from Docker's configuration (`docker`).
@@ -101,7 +101,7 @@ impl<'a> Registry<'a> {
     pub fn new(name: &str, downloads: &Path, report: &'a dyn Fn(&str)) -> io::Result<Self> {
         let name = Name::parse(name).ok_or_else(|| {
             io::Error::other(
-                "it is neither a path, which begins with ./ or /, nor a name such as HOST/NAME:TAG",
+                "it is neither a path, which begins with ./ or /, nor an image name such as HOST/NAME:TAG",
             )
         })?;
         let config = Config::from_environment();
@@ -180,7 +180,7 @@ impl<'a> Registry<'a> {
             let mut message = with_causes(error).to_string();
             if message.contains("UnknownIssuer") {
                 message += &format!(
-                    "; put its authority into /etc/docker/certs.d/{}/ca.crt",
+                    "; put its CA certificate in /etc/docker/certs.d/{}/ca.crt",
                     self.name.host
                 );
             }
@@ -200,14 +200,15 @@ impl<'a> Registry<'a> {
         failure.message += &match (status, self.login.get(), &self.tls_error) {
             (401 | 403, Some(Ok(Some(_))), _) => "; there is no such image, or the stored login does not give access to it".into(),
             (401 | 403, Some(Err(problem)), _) => format!("; there is no such image, or it needs a login, but {problem}"),
-            (401 | 403, ..) => "; there is no such image, or it needs `docker login`; an archive of `docker save` does as well".into(),
+            (401 | 403, ..) => "; there is no such image, or it needs `docker login`; an archive from `docker save` also works".into(),
             (400, _, Some(error)) => format!("; TLS was tried first: {error}"),
             _ => String::new(),
         };
         failure
     }
 
-    /// Returns the header that a challenge asks for: a token, which most registries give to anybody, or the user's login.
+    /// Returns the header that a challenge asks for: a token, which most registries issue anonymously, or the user's
+    /// login.
     async fn authorize(&self, challenge: &str) -> Result<Option<String>, Failure> {
         let field = |name| {
             challenge
@@ -308,7 +309,8 @@ impl<'a> Registry<'a> {
         Ok(())
     }
 
-    /// Repeats `attempt` until it succeeds, fails for good, or keeps failing without making the file at `path` longer.
+    /// Repeats `attempt` until it succeeds, fails permanently, or keeps failing without making the file at `path`
+    /// longer.
     fn retry(&self, path: &Path, attempt: impl Fn() -> Result<(), Failure>) -> io::Result<()> {
         let (mut failures, mut longest) = (0, length(path));
         loop {

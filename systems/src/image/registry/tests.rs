@@ -36,7 +36,7 @@ fn ok(body: &str) -> String {
     response("200 OK", "", body)
 }
 
-/// Ends after four bytes of the layer.
+/// Returns a response that is truncated after four bytes of the layer.
 fn cut() -> String {
     ok(LAYER).replace(LAYER, &LAYER[..4])
 }
