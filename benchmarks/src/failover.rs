@@ -55,8 +55,7 @@ pub struct Failover {
 impl Failover {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
         if self.heartbeat_ms * 5 > self.election_ms {
-            let text =
-                "--heartbeat-ms must be at most a fifth of --election-ms, as etcd requires";
+            let text = "--heartbeat-ms must be at most a fifth of --election-ms, as etcd requires";
             return Err(usage(text));
         }
         let facts = named! {

@@ -115,8 +115,7 @@ impl Puts {
         let mut systems: Vec<System> = strata.collect();
         if let (Some(every), Some(&shards)) = (self.snapshot_every, self.shards.last()) {
             if shards == 1 {
-                let text =
-                    "--snapshot-every needs more than one shard; set --shards";
+                let text = "--snapshot-every needs more than one shard; set --shards";
                 return Err(usage(text));
             }
             let archived = |how: &str, every| System {

@@ -68,7 +68,10 @@ impl Replay {
             let replica = replica(recovered)?;
             let applied = began.elapsed().as_secs_f64();
             let replayed = replica.replayed();
-            ensure!(replayed == self.entries, "wrong number of replayed entries: {replayed}");
+            ensure!(
+                replayed == self.entries,
+                "wrong number of replayed entries: {replayed}"
+            );
             drop(replica);
             let singly = one_by_one(open(self.threads)?)?;
             if repeat == 0 {

@@ -82,7 +82,8 @@ impl Restart {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
         let state = State::of_mib(self.state_mib, self.value_bytes);
         if self.tail() > state.keys {
-            let text = "the log tail cannot be larger than the state; lower --tail-mib or --tail-entries";
+            let text =
+                "the log tail cannot be larger than the state; lower --tail-mib or --tail-entries";
             return Err(usage(text));
         }
         let facts = named! {
@@ -186,9 +187,10 @@ impl Restart {
         let mut server = self.server(variant, &dir, state)?;
         if self.offline && server.protocol == Protocol::Strata {
             let with_tail = variant == Variant::StrataTail;
-            let until = match with_tail && !self.scattered {
-                true => tail_from,
-                false => state.keys,
+            let until = if with_tail && !self.scattered {
+                tail_from
+            } else {
+                state.keys
             };
             state.store(&server.data, until, 1)?;
             server.start(LIMIT).await?;

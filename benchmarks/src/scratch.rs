@@ -75,11 +75,12 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
 /// Opens and visits every file under a directory.
 fn each_file(dir: &Path, visit: &mut dyn FnMut(File) -> std::io::Result<()>) -> Result<()> {
     for path in entries(dir)? {
-        match path.is_dir() {
-            true => each_file(&path, visit)?,
-            false => File::open(&path)
+        if path.is_dir() {
+            each_file(&path, visit)?
+        } else {
+            File::open(&path)
                 .and_then(&mut *visit)
-                .with_context(about(&path))?,
+                .with_context(about(&path))?
         }
     }
     Ok(())

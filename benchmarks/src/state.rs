@@ -85,7 +85,8 @@ impl State {
         }
         let disk = RealDisk::open(dir).with_context(|| dir.display().to_string())?;
         let voters = Membership::of((1..=servers).map(ServerId));
-        offline::found(Arc::new(disk), machine, voters).context("cannot create the data directory")?;
+        offline::found(Arc::new(disk), machine, voters)
+            .context("cannot create the data directory")?;
         Ok(())
     }
 

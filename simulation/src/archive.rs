@@ -291,7 +291,9 @@ impl World {
             return Ok(());
         }
         let Back { restored, machines } = self.archive.restored().map_err(Violation)?;
-        let live = self.leading(ShardId(0)).expect("the servers agree on a leader");
+        let live = self
+            .leading(ShardId(0))
+            .expect("the servers agree on a leader");
         let mut expected = live.machine().clone();
         let applied = expected.applied();
         // The restored state has one more entry, with the membership of the new cluster.

@@ -10,7 +10,10 @@ pub const PATHS: &[(&str, &str)] = &[
         "a server lost power and its unsynced writes",
     ),
     ("crash-of-all", "all servers lost power"),
-    ("kill", "a server's process was killed; its disk kept all writes"),
+    (
+        "kill",
+        "a server's process was killed; its disk kept all writes",
+    ),
     (
         "disk-error",
         "a write, sync, rename or removal failed; the server stopped",
@@ -28,7 +31,10 @@ pub const PATHS: &[(&str, &str)] = &[
         "a server wrongly suspected that the leader had exited",
     ),
     ("pause", "a server was paused and resumed"),
-    ("isolation", "one server was isolated, often until the log was compacted"),
+    (
+        "isolation",
+        "one server was isolated, often until the log was compacted",
+    ),
     ("partition", "the servers were partitioned into two groups"),
     ("lost", "a message was lost"),
     ("doubled", "a message was duplicated"),
@@ -51,7 +57,10 @@ pub const PATHS: &[(&str, &str)] = &[
     ("leader", "a server became leader"),
     ("torn-tail", "a log was recovered with a torn tail"),
     ("checkpoint-full", "a full checkpoint was written"),
-    ("checkpoint-increment", "a level-0 incremental checkpoint was written"),
+    (
+        "checkpoint-increment",
+        "a level-0 incremental checkpoint was written",
+    ),
     (
         "checkpoint-merge",
         "several incremental checkpoints were merged into a higher level",
@@ -62,11 +71,11 @@ pub const PATHS: &[(&str, &str)] = &[
         "a shard was asked to checkpoint so that the shared log could be truncated",
     ),
     ("install-full", "a full snapshot was installed"),
+    ("install-delta", "an incremental snapshot was installed"),
     (
-        "install-delta",
-        "an incremental snapshot was installed",
+        "transfer-resumed",
+        "an interrupted snapshot transfer was resumed",
     ),
-    ("transfer-resumed", "an interrupted snapshot transfer was resumed"),
     (
         "transfer-continued",
         "a new leader resumed a snapshot transfer",
@@ -146,7 +155,10 @@ pub const PATHS: &[(&str, &str)] = &[
         "archive-cut-off",
         "the archive became unreachable in the middle of a job",
     ),
-    ("archive-gap", "the log was truncated before it was archived"),
+    (
+        "archive-gap",
+        "the log was truncated before it was archived",
+    ),
     (
         "archive-restored",
         "the state was restored from the archive alone",

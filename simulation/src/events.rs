@@ -132,9 +132,10 @@ impl World {
                 // A restarted server accepts connections, and a partitioned one times out instead of refusing them.
                 let refused = !self.hosts[&server].is_running() && !self.network.is_cut(by, server);
                 if self.hosts[&by].is_running() && (wrongly || refused) {
-                    self.report.coverage.count(match wrongly {
-                        true => "suspected-wrongly",
-                        false => "suspected",
+                    self.report.coverage.count(if wrongly {
+                        "suspected-wrongly"
+                    } else {
+                        "suspected"
                     });
                     self.step_all(by, || Input::Ended { server })?;
                 }

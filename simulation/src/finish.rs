@@ -26,9 +26,7 @@ impl World {
         self.report.acknowledged = self.load.acknowledged();
         went_on?;
         self.load.wind_up();
-        self.settle("the final requests did not complete", |load| {
-            load.is_done()
-        })?;
+        self.settle("the final requests did not complete", |load| load.is_done())?;
         self.report.acknowledged = self.load.acknowledged();
         self.is_over = true;
         let end = self.now_ms + self.options.heal_ms;
@@ -72,9 +70,10 @@ impl World {
     ) -> Result<(), Violation> {
         let settled = |world: &Self| holds(world.load.as_ref()) && world.agree();
         self.until(self.now_ms + self.options.heal_ms, settled)?;
-        match settled(self) {
-            true => Ok(()),
-            false => Err(Violation(format!("{otherwise}: {}", self.describe()))),
+        if settled(self) {
+            Ok(())
+        } else {
+            Err(Violation(format!("{otherwise}: {}", self.describe())))
         }
     }
 

@@ -192,9 +192,10 @@ impl Host {
         // Every second start loads the state lazily. So does a corrupt server, because an eager load would reject its
         // state.
         let later = self.life.is_multiple_of(2) || self.is_rotten();
-        let recovered = match later {
-            true => opened.load_shards_later(self.config.memory)?,
-            false => opened.load_shards()?,
+        let recovered = if later {
+            opened.load_shards_later(self.config.memory)?
+        } else {
+            opened.load_shards()?
         };
         self.rests.clear();
         self.log = Some(recovered.log);

@@ -195,9 +195,11 @@ impl World {
         // A sharded cluster balances its leaders automatically.
         if self.options.shards == 1 {
             let hand_over = Some(Admin::Transfer(Some(NEWCOMER)));
-            self.insist("the new server did not become the leader", hand_over, |world| {
-                world.leader() == Some(NEWCOMER)
-            })?;
+            self.insist(
+                "the new server did not become the leader",
+                hand_over,
+                |world| world.leader() == Some(NEWCOMER),
+            )?;
         }
         self.await_archived()?;
         self.pass(0, 400)

@@ -28,7 +28,11 @@ pub fn try_all(
             Ok(_) => Err(Violation(format!("{server} started on a copy {what}"))),
         }
     };
-    refused("of another server's data directory", ServerId(server.0 + 1), disk.fork())?;
+    refused(
+        "of another server's data directory",
+        ServerId(server.0 + 1),
+        disk.fork(),
+    )?;
     let failed = |error: io::Error| Violation(format!("{server} left no log: {error}"));
     let last = disk.list(log::FOLDER).map_err(failed)?.pop();
     let last = last.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))?;

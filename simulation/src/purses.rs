@@ -99,11 +99,12 @@ impl Purses {
             held.iter().sum::<i64>() + under_way,
             held.len() as i64 * BALANCE,
         );
-        match total == wanted {
-            true => Ok(()),
-            false => Err(Violation(format!(
+        if total == wanted {
+            Ok(())
+        } else {
+            Err(Violation(format!(
                 "the shards' accounts hold {held:?} and {under_way} is in flight between them, but the total should be {wanted}"
-            ))),
+            )))
         }
     }
 }

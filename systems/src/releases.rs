@@ -57,9 +57,10 @@ impl Releases {
 
     /// Selects the release that a node's server runs from its next start on.
     pub fn choose(&self, node: &NodeId, new: bool) {
-        match new {
-            true => self.upgraded.lock().insert(node.clone()),
-            false => self.upgraded.lock().remove(node),
+        if new {
+            self.upgraded.lock().insert(node.clone())
+        } else {
+            self.upgraded.lock().remove(node)
         };
     }
 

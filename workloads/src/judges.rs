@@ -216,9 +216,10 @@ mod tests {
             });
             let numbers: Vec<_> = numbers.collect();
             let one = numbers.windows(2).all(|pair| pair[0] == pair[1]);
-            match one && numbers.len() <= 2 {
-                true => Verdict::valid(),
-                false => Verdict::invalid(format!("{numbers:?}")),
+            if one && numbers.len() <= 2 {
+                Verdict::valid()
+            } else {
+                Verdict::invalid(format!("{numbers:?}"))
             }
         }
     }

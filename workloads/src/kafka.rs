@@ -46,16 +46,16 @@ pub(crate) fn next_poll(event: &Event) -> Option<Op> {
 impl Object for Partition {
     fn op(&mut self, thread: u64) -> Op {
         let key = self.supply.key();
-        match self.supply.rng.random_bool(0.6) {
-            true => Op::Send {
+        if self.supply.rng.random_bool(0.6) {
+            Op::Send {
                 key,
                 value: self.supply.fresh(),
-            },
-            false => self
-                .next
+            }
+        } else {
+            self.next
                 .get(&thread)
                 .cloned()
-                .unwrap_or(Op::Poll { key, from: 0 }),
+                .unwrap_or(Op::Poll { key, from: 0 })
         }
     }
 

@@ -187,9 +187,10 @@ impl Workload for Objects {
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let kind = self.kind;
         let shown = |checker| -> Box<dyn Checker> {
-            match kind.one_by_one {
-                false => checker,
-                true => Box::new(judges::OneByOne { kind, checker }),
+            if kind.one_by_one {
+                Box::new(judges::OneByOne { kind, checker })
+            } else {
+                checker
             }
         };
         judges::of(&self.model).into_iter().map(shown).collect()

@@ -32,8 +32,11 @@ fn in_and_out(
     put: fn(Key, Value) -> Op,
     take: fn(&Key) -> Op,
 ) -> Box<dyn Object> {
-    Box::new(move |_| match place.rng.random_bool(0.5) {
-        true => put(place.key(), Value::Int(place.fresh())),
-        false => take(&place.key()),
+    Box::new(move |_| {
+        if place.rng.random_bool(0.5) {
+            put(place.key(), Value::Int(place.fresh()))
+        } else {
+            take(&place.key())
+        }
     })
 }

@@ -60,12 +60,13 @@ fn transactions(mut place: Supply) -> Box<dyn Object> {
         let length = place.rng.random_range(1..=3);
         let ops = (0..length).map(|_| {
             let key = place.any_key();
-            match place.rng.random_bool(0.5) {
-                true => Mop::Read { key },
-                false => Mop::Write {
+            if place.rng.random_bool(0.5) {
+                Mop::Read { key }
+            } else {
+                Mop::Write {
                     key,
                     value: Value::Int(place.fresh()),
-                },
+                }
             }
         });
         Op::Txn { ops: ops.collect() }
@@ -77,12 +78,13 @@ fn transactions(mut place: Supply) -> Box<dyn Object> {
 fn one_at_a_time(mut place: Supply) -> Box<dyn Object> {
     Box::new(move |_| {
         let key = place.any_key();
-        match place.rng.random_ratio(2, 3) {
-            true => Op::Read { key },
-            false => Op::Write {
+        if place.rng.random_ratio(2, 3) {
+            Op::Read { key }
+        } else {
+            Op::Write {
                 key,
                 value: Value::Int(place.fresh()),
-            },
+            }
         }
     })
 }

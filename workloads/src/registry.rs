@@ -113,7 +113,12 @@ const SEMAPHORE: &[Choice] = &[
 ];
 const BANK: &[Choice] = &[
     choice("accounts", 8, [2, 100], "number of accounts"),
-    choice("balance", 100, [0, 1_000_000], "initial balance of each account"),
+    choice(
+        "balance",
+        100,
+        [0, 1_000_000],
+        "initial balance of each account",
+    ),
 ];
 const WATCH: &[Choice] = &[
     choice(
@@ -131,7 +136,12 @@ const WATCH: &[Choice] = &[
 ];
 const TRANSACTIONS: &[Choice] = &[
     choice("keys", 8, [1, 64], "number of keys in use at a time"),
-    choice("steps", 4, [1, 16], "maximum number of steps in a transaction"),
+    choice(
+        "steps",
+        4,
+        [1, 16],
+        "maximum number of steps in a transaction",
+    ),
     choice(
         "writes-per-key",
         64,
@@ -232,9 +242,10 @@ impl Chosen {
                 return Err(UnknownWorkload::Option {
                     workload: workload(),
                     option: name.to_owned(),
-                    known: match known.is_empty() {
-                        true => "none".to_owned(),
-                        false => known.join(", "),
+                    known: if known.is_empty() {
+                        "none".to_owned()
+                    } else {
+                        known.join(", ")
                     },
                 });
             };

@@ -35,11 +35,12 @@ impl Workload for Transfers {
         let mut rng = seed::stream(seed, "transfers");
         self.0.business(move |_, _| {
             let from = rng.random_range(0..accounts.len());
-            match rng.random_ratio(1, 3) {
-                true => Op::Read {
+            if rng.random_ratio(1, 3) {
+                Op::Read {
                     key: accounts[from].clone(),
-                },
-                false => transfer(&accounts, from, &mut rng),
+                }
+            } else {
+                transfer(&accounts, from, &mut rng)
             }
         })
     }

@@ -119,12 +119,15 @@ fn set(mut place: Supply, removes: bool) -> Box<dyn Object> {
 
 /// Generates appends of unique numbers, and reads of the whole list.
 fn log(mut place: Supply) -> Box<dyn Object> {
-    Box::new(move |_| match place.rng.random_ratio(1, 3) {
-        true => Op::List { key: place.key() },
-        false => Op::Append {
-            key: place.key(),
-            value: place.fresh(),
-        },
+    Box::new(move |_| {
+        if place.rng.random_ratio(1, 3) {
+            Op::List { key: place.key() }
+        } else {
+            Op::Append {
+                key: place.key(),
+                value: place.fresh(),
+            }
+        }
     })
 }
 

@@ -125,9 +125,12 @@ impl Ask {
                     .into(),
             );
         }
-        let local = |name: &Name| match self.names.contains_key(&name.name) {
-            true => Ok(()),
-            false => known(name),
+        let local = |name: &Name| {
+            if self.names.contains_key(&name.name) {
+                Ok(())
+            } else {
+                known(name)
+            }
         };
         let paths = [&self.get, &self.post, &self.put, &self.delete, &self.tcp];
         let mut templates = paths
@@ -261,14 +264,13 @@ impl Ask {
 
     /// Returns whether the response reports success.
     pub fn done(&self, answer: &ServerAnswer, names: &dyn Names) -> bool {
-        match self.ok.is_empty() {
-            true => {
-                answer.error.is_none()
-                    && answer
-                        .status
-                        .is_none_or(|status| (200..300).contains(&status))
-            }
-            false => self.ok.hold(answer, names),
+        if self.ok.is_empty() {
+            answer.error.is_none()
+                && answer
+                    .status
+                    .is_none_or(|status| (200..300).contains(&status))
+        } else {
+            self.ok.hold(answer, names)
         }
     }
 }

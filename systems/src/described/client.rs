@@ -88,9 +88,10 @@ impl RequestClient {
             }
             Ok(answer) => {
                 let mut refusals = ask.fail.0.iter().chain(&self.description.fail.0);
-                let failure = match refusals.any(|refusal| refusal.hold(answer, &names)) {
-                    true => Failure::definite(format!("refused: {}", answer.in_short())),
-                    false => Failure::indefinite(format!("answer: {}", answer.in_short())),
+                let failure = if refusals.any(|refusal| refusal.hold(answer, &names)) {
+                    Failure::definite(format!("refused: {}", answer.in_short()))
+                } else {
+                    Failure::indefinite(format!("answer: {}", answer.in_short()))
                 };
                 failure.outcome(op)
             }

@@ -97,9 +97,10 @@ impl Deployment {
         let each = said
             .iter()
             .map(|(node, version)| format!("{node}: {version}"));
-        Some(match said.iter().all(|(_, version)| version == first) {
-            true => first.clone(),
-            false => Vec::from_iter(each).join("; "),
+        Some(if said.iter().all(|(_, version)| version == first) {
+            first.clone()
+        } else {
+            Vec::from_iter(each).join("; ")
         })
     }
 

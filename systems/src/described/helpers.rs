@@ -84,9 +84,10 @@ pub fn failure(node: &super::OnNode, name: &str, start: Duration) -> Option<Stri
     let code = failing(&starts, now, start.as_secs_f64())?;
     let log = dir.join(format!("{name}.log"));
     let said = last_words::of(&node.glance(&log)?);
-    let said = match said.is_empty() {
-        true => "is empty".to_owned(),
-        false => format!("ends:\n{said}"),
+    let said = if said.is_empty() {
+        "is empty".to_owned()
+    } else {
+        format!("ends:\n{said}")
     };
     Some(format!(
         "the helper `{name}` keeps exiting with code {code}; its log {} {said}",

@@ -372,9 +372,8 @@ fn check_programs_of_node(
         .defaults
         .command(server.entrypoint.map(plain), plain(server.start));
     if start.first().is_none_or(|word| word.starts_with('-')) {
-        return Err(
-            description.of_image("it has no default command, so `server.start` must begin with one")
-        );
+        return Err(description
+            .of_image("it has no default command, so `server.start` must begin with one"));
     }
     let path = path(description, image);
     let commands = programs::commands(description)
@@ -393,16 +392,19 @@ fn check_programs_of_node(
             programs::is_installed(word) && !is_mounted(word) && image.find(word, &path).is_none()
         })
         .collect();
-    match missing.is_empty() {
-        true => container_of(description, image, Path::new("")).map(drop),
-        false => Err(description.of_image(format!(
+    if missing.is_empty() {
+        container_of(description, image, Path::new("")).map(drop)
+    } else {
+        Err(description.of_image(format!(
             "it has no program `{}`; its PATH is {path}, and its files are in {}",
             Vec::from_iter(missing).join("`, `"),
             image.root.display()
-        ))),
+        )))
     }
 }
 
 fn unreadable(error: io::Error) -> Error {
-    Error::Failed(format!("cannot read the files to upload to the nodes: {error}"))
+    Error::Failed(format!(
+        "cannot read the files to upload to the nodes: {error}"
+    ))
 }

@@ -77,8 +77,9 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let missing = at(home.path()).unwrap_err().to_string();
         assert!(
-            missing
-                .ends_with("is not installed; set its location with --set home=/PATH or KAFKA_HOME"),
+            missing.ends_with(
+                "is not installed; set its location with --set home=/PATH or KAFKA_HOME"
+            ),
             "{missing}"
         );
         assert!(

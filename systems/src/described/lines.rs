@@ -172,11 +172,12 @@ impl LinesClient {
         let (_, answer) = exchanged.map_err(|error| error.to_string())?;
         let answer = answer.map_err(|failure| format!("{}; see client.log", failure.reason()))?;
         let answer = answer.ok_or("no response from the client program")??;
-        match answer["type"] == "ok" {
-            true => Ok(answer["value"].clone()),
-            false => Err(answer["error"]
+        if answer["type"] == "ok" {
+            Ok(answer["value"].clone())
+        } else {
+            Err(answer["error"]
                 .as_str()
-                .map_or_else(|| answer.to_string(), str::to_owned)),
+                .map_or_else(|| answer.to_string(), str::to_owned))
         }
     }
 }

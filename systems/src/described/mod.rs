@@ -140,9 +140,10 @@ impl Described {
             }
             None => programs::program(description, &settings)?,
         };
-        let jar = match installation.is_this_machine() {
-            true => jar::find(description, &settings)?,
-            false => None,
+        let jar = if installation.is_this_machine() {
+            jar::find(description, &settings)?
+        } else {
+            None
         };
         let clients = lines::Programs::new(description, &settings, &installation)?;
         Ok(Self {

@@ -364,10 +364,13 @@ impl Names for OnNode {
             ("here", None) => path(self.there(&self.deployment.description.folder)),
             ("shared", None) => path(crate::shared_folder(self.node.as_ref())),
             ("run", None) => self.deployment.state.lock().run.clone().into(),
-            ("state", None) => match self.deployment.state.lock().wiped.contains(self.node.id()) {
-                true => "existing".into(),
-                false => "new".into(),
-            },
+            ("state", None) => {
+                if self.deployment.state.lock().wiped.contains(self.node.id()) {
+                    "existing".into()
+                } else {
+                    "new".into()
+                }
+            }
             (other, None) => match other.strip_prefix("set.") {
                 Some(key) => self.deployment.settings.lock().get(key)?.clone().into(),
                 None => self.text(other)?.into(),

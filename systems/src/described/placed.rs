@@ -165,12 +165,13 @@ impl OnNode {
 
     /// Reads the end of a file on the node, blocking. For callers that are not async.
     pub(super) fn glance(&self, path: &Path) -> Option<String> {
-        let bytes = match self.deployment.installation.elsewhere {
-            false => testbed::files::read(path, None, GLANCE_BYTES),
-            true => tokio::task::block_in_place(|| {
+        let bytes = if self.deployment.installation.elsewhere {
+            tokio::task::block_in_place(|| {
                 let read = tokio::time::timeout(GLANCE, self.node.read(path, None, GLANCE_BYTES));
                 tokio::runtime::Handle::current().block_on(read).ok()
-            })?,
+            })?
+        } else {
+            testbed::files::read(path, None, GLANCE_BYTES)
         };
         Some(String::from_utf8_lossy(&bytes.ok()?).into_owned())
     }

@@ -235,9 +235,12 @@ pub fn named_files(
             continue;
         }
         let parts = word.split([':', '=', ' ']).chain([word.as_str()]);
-        let is_file = |part: &&str| match part.starts_with('/') {
-            true => Path::new(part).is_file(),
-            false => beside(description, part).is_some(),
+        let is_file = |part: &&str| {
+            if part.starts_with('/') {
+                Path::new(part).is_file()
+            } else {
+                beside(description, part).is_some()
+            }
         };
         files.extend(parts.filter(is_file).map(PathBuf::from));
     }
@@ -288,9 +291,10 @@ pub fn version(
     let words = fill_all(&description.server.version, &names).ok()?;
     let (first, args) = words.split_first()?;
     let is_server = Some(first) == description.server_program(settings).as_ref();
-    let path = match is_server {
-        true => program.to_owned(),
-        false => find(first, &description.folder, &description.server.paths)?,
+    let path = if is_server {
+        program.to_owned()
+    } else {
+        find(first, &description.folder, &description.server.paths)?
     };
     let args = args
         .iter()
@@ -393,9 +397,10 @@ pub fn add_imports(files: &mut Vec<PathBuf>) {
             if !words.contains(&*path.file_stem().unwrap_or_default().to_string_lossy()) {
                 continue;
             }
-            match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                true => found.extend(entries(&path).map(|entry| entry.path())),
-                false => found.push(path),
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                found.extend(entries(&path).map(|entry| entry.path()))
+            } else {
+                found.push(path)
             }
         }
         for path in found {

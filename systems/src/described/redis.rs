@@ -51,15 +51,16 @@ impl Connection {
             .take(MOST_BYTES as u64)
             .read_until(b'\n', &mut line)
             .await?;
-        let line = line
-            .strip_suffix(b"\r\n")
-            .ok_or_else(|| match line.is_empty() {
-                true => io::Error::new(
+        let line = line.strip_suffix(b"\r\n").ok_or_else(|| {
+            if line.is_empty() {
+                io::Error::new(
                     io::ErrorKind::UnexpectedEof,
                     "the server closed the connection",
-                ),
-                false => bad("an unterminated line"),
-            })?;
+                )
+            } else {
+                bad("an unterminated line")
+            }
+        })?;
         let line = String::from_utf8_lossy(line);
         let kind = line.chars().next().unwrap_or(' ');
         let rest = line.get(1..).unwrap_or_default();

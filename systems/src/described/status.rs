@@ -37,9 +37,10 @@ impl Words {
     /// Adds the fields of one response.
     pub fn add(&mut self, ask: &Ask, answer: &ServerAnswer, names: &dyn Names) {
         if let Some(leads) = &ask.leads {
-            let role = match leads.hold(answer, names) {
-                true => "leader",
-                false => "follower",
+            let role = if leads.hold(answer, names) {
+                "leader"
+            } else {
+                "follower"
             };
             self.status.role = role.into();
         }

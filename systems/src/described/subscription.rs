@@ -91,11 +91,13 @@ impl Events {
         names: &dyn Names,
         limit: Duration,
     ) -> Result<Ret, Failure> {
-        let events = |message: ServerAnswer| match ask.done(&message, names) {
-            true => self
-                .of(&message, names)
-                .map_err(|why| Failure::definite(format!("bad-answer: {why}"))),
-            false => Err(Failure::definite(format!("answer: {}", message.in_short()))),
+        let events = |message: ServerAnswer| {
+            if ask.done(&message, names) {
+                self.of(&message, names)
+                    .map_err(|why| Failure::definite(format!("bad-answer: {why}")))
+            } else {
+                Err(Failure::definite(format!("answer: {}", message.in_short())))
+            }
         };
         let mut open = match connections
             .subscription
@@ -146,7 +148,9 @@ impl Subscription {
                 break (end + 1, false);
             }
             if self.unread.len() > MESSAGE_MOST {
-                return Err(Failure::definite("bad-answer: a line is longer than 16 MiB"));
+                return Err(Failure::definite(
+                    "bad-answer: a line is longer than 16 MiB",
+                ));
             }
             match self.response.chunk().await.map_err(classify)? {
                 Some(bytes) => self.unread.extend(bytes),

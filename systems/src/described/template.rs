@@ -278,11 +278,7 @@ mod tests {
             filled("{key|base46}").unwrap_err(),
             "`{key|base46}`: unknown filter `base46`; known: base64, url, json, mib"
         );
-        assert!(
-            filled("{key")
-                .unwrap_err()
-                .contains("unmatched brace")
-        );
+        assert!(filled("{key").unwrap_err().contains("unmatched brace"));
         assert!(filled("a}").unwrap_err().contains("unmatched brace"));
         assert!(filled("{}").unwrap_err().contains("has no name"));
         assert!(

@@ -85,9 +85,10 @@ pub fn saved(folder: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
                 .cloned(),
         )
     };
-    let chosen = match tag.is_none() && index.manifests.iter().all(|one| name(one).is_empty()) {
-        true => for_this_machine(index.manifests)?,
-        false => tagged(index.manifests, tag, name)?,
+    let chosen = if tag.is_none() && index.manifests.iter().all(|one| name(one).is_empty()) {
+        for_this_machine(index.manifests)?
+    } else {
+        tagged(index.manifests, tag, name)?
     };
     follow(folder, &chosen.digest)
 }
@@ -146,7 +147,9 @@ pub fn follow(store: &dyn Store, reference: &str) -> io::Result<Manifest> {
         }
         reference = for_this_machine(found.manifests)?.digest;
     }
-    Err(io::Error::other("its indexes are nested too deeply to reach a manifest"))
+    Err(io::Error::other(
+        "its indexes are nested too deeply to reach a manifest",
+    ))
 }
 
 /// Reads a small file, and verifies its hash if `name` is a digest.
@@ -160,11 +163,12 @@ pub fn document(file: File, name: &str) -> io::Result<Vec<u8>> {
 }
 
 pub fn verify(sha256: &str, digest: &str) -> io::Result<()> {
-    match digest.strip_prefix("sha256:") == Some(sha256) {
-        true => Ok(()),
-        false => Err(io::Error::other(format!(
+    if digest.strip_prefix("sha256:") == Some(sha256) {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!(
             "it is corrupt: expected {digest}, got sha256:{sha256}"
-        ))),
+        )))
     }
 }
 

@@ -71,9 +71,10 @@ impl Source {
                 .iter()
                 .any(|end| path.to_lowercase().ends_with(end))
             || folder.join(path).join("oci-layout").exists();
-        match is_path {
-            true => Self::Saved(folder.join(path).components().collect(), tag),
-            false => Self::Registry(name.to_owned()),
+        if is_path {
+            Self::Saved(folder.join(path).components().collect(), tag)
+        } else {
+            Self::Registry(name.to_owned())
         }
     }
 
@@ -125,9 +126,10 @@ impl Defaults {
 impl Image {
     /// Locates a program in the image. `path` is a colon-separated list of directories.
     pub fn find(&self, word: &str, path: &str) -> Option<PathBuf> {
-        let folders = match word.contains('/') {
-            true => self.defaults.working_dir.as_deref().unwrap_or_default(),
-            false => path,
+        let folders = if word.contains('/') {
+            self.defaults.working_dir.as_deref().unwrap_or_default()
+        } else {
+            path
         };
         let places = folders
             .split(':')

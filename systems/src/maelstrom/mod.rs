@@ -92,9 +92,10 @@ fn error(op: &Op, answer: &Json) -> Outcome {
     }
     let text = answer["text"].as_str().unwrap_or_default();
     let reason = Reason::new(format!("error-{code}: {text}"));
-    match DEFINITE.contains(&code) {
-        true => Failure::Definite(reason).outcome(op),
-        false => Failure::Indefinite(reason).outcome(op),
+    if DEFINITE.contains(&code) {
+        Failure::Definite(reason).outcome(op)
+    } else {
+        Failure::Indefinite(reason).outcome(op)
     }
 }
 

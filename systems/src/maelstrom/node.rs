@@ -131,8 +131,9 @@ impl Node {
         });
         loop {
             let message = read(output)?;
-            let message = message
-                .ok_or_else(|| io::Error::other("the program exited before it responded to `init`"))?;
+            let message = message.ok_or_else(|| {
+                io::Error::other("the program exited before it responded to `init`")
+            })?;
             if message["body"]["type"] == "init_ok" {
                 eprintln!("{}: initialized after {:?}", self.name, start.elapsed());
                 drop(done);
@@ -155,7 +156,10 @@ fn read(output: &mut impl BufRead) -> io::Result<Option<Json>> {
                 return Ok(Some(message));
             }
             _ if line.trim().is_empty() => {}
-            _ => eprintln!("ignoring a line that is not a message with `dest` and `body`: {}", line.trim_end()),
+            _ => eprintln!(
+                "ignoring a line that is not a message with `dest` and `body`: {}",
+                line.trim_end()
+            ),
         }
     }
 }

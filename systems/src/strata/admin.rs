@@ -137,13 +137,15 @@ impl Strata {
 }
 
 fn unanswered(error: reqwest::Error) -> (Refusal, String) {
-    let reason = match error.is_timeout() {
-        true => "timed out".to_owned(),
-        false => crate::request::root(&error),
+    let reason = if error.is_timeout() {
+        "timed out".to_owned()
+    } else {
+        crate::request::root(&error)
     };
-    match error.is_connect() {
-        true => (Refusal::Definite, reason),
-        false => (Refusal::Unknown, reason),
+    if error.is_connect() {
+        (Refusal::Definite, reason)
+    } else {
+        (Refusal::Unknown, reason)
     }
 }
 

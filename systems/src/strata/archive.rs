@@ -80,7 +80,9 @@ impl Archive for Strata {
         let node = seat.node.clone();
         self.processes().check_none(id, "replaced")?;
         let url = self.archive_url(node.as_ref());
-        let url = url.ok_or_else(|| Error::Failed("strata has no archive; enable one with --set archive=folder".into()))?;
+        let url = url.ok_or_else(|| {
+            Error::Failed("strata has no archive; enable one with --set archive=folder".into())
+        })?;
         node.remove_folder(&data_folder(node.as_ref())).await?;
         let began = Instant::now();
         let process = node.spawn(&self.restoring(&seat, url)).await?;

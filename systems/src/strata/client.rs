@@ -70,7 +70,9 @@ impl StrataClient {
             self.shards.place(op, &mut kv);
             let left = end.saturating_duration_since(Instant::now());
             let answer = match left.as_millis() {
-                0 => Err(Failure::definite("timeout: the deadline passed before the request was sent")),
+                0 => Err(Failure::definite(
+                    "timeout: the deadline passed before the request was sent",
+                )),
                 _ => self.ask(kv, stale, left).await,
             };
             match exchange.answered(answer) {
@@ -109,9 +111,10 @@ impl StrataClient {
             |_| Failure::bad_answer(format!("status {} without a reason", status.as_u16()));
         let error: ApiError = serde_json::from_slice(&body).map_err(unexplained)?;
         let reason = format!("{}: {}", error.code, error.message);
-        Err(match error.definite {
-            true => Failure::definite(reason),
-            false => Failure::indefinite(reason),
+        Err(if error.definite {
+            Failure::definite(reason)
+        } else {
+            Failure::indefinite(reason)
         })
     }
 }

@@ -307,7 +307,10 @@ async fn a_cluster_that_is_not_ready_in_time_names_the_node_and_what_it_said() {
     let limit = Duration::from_millis(120);
     let why = async || strata.ready(limit).await.unwrap_err().to_string();
     let late = "strata is not ready after 120ms: ";
-    assert_eq!(why().await, format!("{late}all servers follow n1, but its role is follower"));
+    assert_eq!(
+        why().await,
+        format!("{late}all servers follow n1, but its role is follower")
+    );
     stage.says(1, "leader", Some("n1"), 0);
     assert_eq!(
         why().await,

@@ -431,12 +431,11 @@ fn numbers(text: Option<String>) -> Result<Vec<i64>, Reason> {
 
 fn given(answer: Answer, count: usize) -> Result<Vec<Option<String>>, Reason> {
     let steps = answer.steps.unwrap_or_default();
-    match steps.len() == count {
-        true => Ok(steps),
-        false => {
-            let what = format!("{} of {count}", steps.len());
-            Err(bad_answer("not all steps", &what))
-        }
+    if steps.len() == count {
+        Ok(steps)
+    } else {
+        let what = format!("{} of {count}", steps.len());
+        Err(bad_answer("not all steps", &what))
     }
 }
 

@@ -599,11 +599,7 @@ mod tests {
                 "8 pages",
                 "bytes, such as 4096, 64KiB or 8MiB",
             ),
-            (
-                "raft.heartbeat",
-                "50",
-                "a duration, such as 50ms, 2s or 1m",
-            ),
+            ("raft.heartbeat", "50", "a duration, such as 50ms, 2s or 1m"),
             ("reads", "fast", "linearizable | lease | local"),
             (
                 "archive",

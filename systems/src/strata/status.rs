@@ -51,15 +51,19 @@ async fn fetch(
         let response = http.get(url).timeout(limit).send().await?;
         response.error_for_status()?.bytes().await
     };
-    let body = answer.await.map_err(|error| match error.is_timeout() {
-        true => format!("no response within {limit:?}"),
-        false => crate::request::root(&error),
+    let body = answer.await.map_err(|error| {
+        if error.is_timeout() {
+            format!("no response within {limit:?}")
+        } else {
+            crate::request::root(&error)
+        }
     })?;
     let status: Status = serde_json::from_slice(&body)
         .map_err(|error| format!("invalid status response: {error}"))?;
-    Ok(match status.shards.is_empty() {
-        true => vec![status],
-        false => status.shards,
+    Ok(if status.shards.is_empty() {
+        vec![status]
+    } else {
+        status.shards
     })
 }
 
@@ -110,9 +114,10 @@ impl Monitor for Strata {
 
 fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus {
     // With lazy loading, the pages that the log needed were loaded during replay, and count toward that phase.
-    let loaded_bytes = match status.recovery.loads_later {
-        true => 0,
-        false => status.recovery.loaded_bytes,
+    let loaded_bytes = if status.recovery.loads_later {
+        0
+    } else {
+        status.recovery.loaded_bytes
     };
     let node = |server: String| names.get(&server).map_or(server, ToString::to_string);
     let counts = [
@@ -174,7 +179,9 @@ pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option
         match (status.leader.as_deref(), leader) {
             (None, _) => return Some(format!("{node} is a {} and has no leader", status.role)),
             (Some(one), Some((other, another))) if one != another => {
-                return Some(format!("{node} follows {one}, but {other} follows {another}"));
+                return Some(format!(
+                    "{node} follows {one}, but {other} follows {another}"
+                ));
             }
             (Some(one), _) => leader = Some((node, one)),
         }
@@ -185,9 +192,10 @@ pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option
         .find(|(node, _)| node.as_str() == leader)
         .and_then(|(_, answer)| of_shard(answer, shard).ok());
     match status {
-        Some(status) if status.role != "leader" => {
-            Some(format!("all servers follow {leader}, but its role is {}", status.role))
-        }
+        Some(status) if status.role != "leader" => Some(format!(
+            "all servers follow {leader}, but its role is {}",
+            status.role
+        )),
         Some(status) if status.commit == Some(0) => {
             Some(format!("{leader} is the leader but has committed nothing"))
         }

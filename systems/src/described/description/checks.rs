@@ -89,7 +89,8 @@ impl Description {
         }
         if let Some(maelstrom) = &self.maelstrom {
             if self.server.start != maelstrom.program || self.client.is_some() {
-                let problem = "a Maelstrom program needs neither `server.start` nor `client`; remove them";
+                let problem =
+                    "a Maelstrom program needs neither `server.start` nor `client`; remove them";
                 return refuse("maelstrom", problem);
             }
             if maelstrom.program.is_empty() {
@@ -276,7 +277,8 @@ impl Description {
                 return refuse(path, "no such read; known: read, list, elements");
             }
             if ask.value.is_none() {
-                let problem = "`value` is needed to select the value that was read from the response";
+                let problem =
+                    "`value` is needed to select the value that was read from the response";
                 return refuse(path, problem);
             }
             requests(path, [ask], &self.node_names(&[&OPERATION]))?;
@@ -314,7 +316,8 @@ impl Description {
                 return refuse(path, "`client` needs a client program");
             }
             if path == "server.status" && asks.iter().any(|ask| !ask.command.is_empty()) {
-                let problem = "the status is polled too often for a `command`; use a request or `client`";
+                let problem =
+                    "the status is polled too often for a `command`; use a request or `client`";
                 return refuse(path, problem);
             }
         }

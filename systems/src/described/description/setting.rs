@@ -113,12 +113,13 @@ impl Setting {
                 number >= from.unwrap_or_default() && to.is_none_or(|to| number <= to)
             }),
         };
-        match is_allowed {
-            true => Ok(()),
-            false => Err(format!(
+        if is_allowed {
+            Ok(())
+        } else {
+            Err(format!(
                 "{value:?} is not allowed; allowed: {}",
                 self.allowed()
-            )),
+            ))
         }
     }
 }
@@ -133,9 +134,10 @@ impl Description {
         for (key, value) in chosen {
             let Some(setting) = self.settings.get(key) else {
                 let keys = || self.settings.keys().map(String::as_str);
-                let known = match self.settings.is_empty() {
-                    true => "it has none".to_owned(),
-                    false => format!("known: {}", keys().collect::<Vec<_>>().join(", ")),
+                let known = if self.settings.is_empty() {
+                    "it has none".to_owned()
+                } else {
+                    format!("known: {}", keys().collect::<Vec<_>>().join(", "))
                 };
                 let hint = similar::hint(key, keys());
                 return Err(Error::Setting(format!(
