@@ -73,7 +73,7 @@ impl Archive {
                 std::fs::remove_dir_all(&dir)?;
                 // The first repetition only warms the cache.
                 if repeat > 0 {
-                    rates[at] = tell(&mut report, what, bytes, seconds);
+                    rates[at] = record_rate(&mut report, what, bytes, seconds);
                 }
             }
             if repeat > 0 {
@@ -104,24 +104,24 @@ impl Archive {
                 missing: None,
             };
             let began = Instant::now();
-            let told = writer.carry_out(Order { claim, work }, strata::server::now_ms());
+            let done = writer.carry_out(Order { claim, work }, strata::server::now_ms());
             let seconds = began.elapsed().as_secs_f64();
-            let ArchiveOutcome::Checkpointed { bytes, .. } = told.outcome else {
-                return Err(unexpected("archive", format!("{:?}", told.outcome)));
+            let ArchiveOutcome::Checkpointed { bytes, .. } = done.outcome else {
+                return Err(unexpected("archive", format!("{:?}", done.outcome)));
             };
-            tell(report, what, bytes, seconds);
+            record_rate(report, what, bytes, seconds);
             Ok(bytes)
         };
         archive(&mut engine, "archive all")?;
         engine.change(self.percent);
         let changed = engine.machine.counters().changed_bytes;
         let bytes = archive(&mut engine, "archive the change")?;
-        Ok(Samples::of(bytes as f64 / changed as f64))
+        Ok(Samples::single(bytes as f64 / changed as f64))
     }
 }
 
 /// Adds a run to the report, and returns its rate in MB/s.
-fn tell(report: &mut Report, what: &str, bytes: u64, seconds: f64) -> f64 {
+fn record_rate(report: &mut Report, what: &str, bytes: u64, seconds: f64) -> f64 {
     let megabytes = bytes as f64 / 1e6;
     let rate = megabytes / seconds;
     report.run(named! { "what": what, "MB": megabytes, "s": seconds, "MB/s": rate });

@@ -66,7 +66,7 @@ struct System {
 
 impl Checkpoint {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
-        let state = State::of_mib(self.state_mib, self.value_bytes);
+        let state = State::from_mib(self.state_mib, self.value_bytes);
         let facts = named! {
             "servers": "1, not replicated",
             "state MiB": self.state_mib,
@@ -89,16 +89,16 @@ impl Checkpoint {
                 copy_dir(&system.base, &dir)?;
                 settle(&dir)?;
                 let mut server = self.server(system, &dir)?;
-                let figures = self.measure(&state, &mut server).await?;
+                let metrics = self.measure(&state, &mut server).await?;
                 drop(server);
                 std::fs::remove_dir_all(&dir)?;
-                report.run([named! { "system": system.name, "run": run }, figures].concat());
+                report.run([named! { "system": system.name, "run": run }, metrics].concat());
             }
         }
         for (at, system) in systems.iter().enumerate() {
-            for figure in ["puts/s without", "retained %", "lost s"] {
-                let samples = report.by_system(figure, systems.len()).remove(at);
-                report.result(format!("{} {figure}", system.name), samples);
+            for metric in ["puts/s without", "retained %", "lost s"] {
+                let samples = report.by_system(metric, systems.len()).remove(at);
+                report.result(format!("{} {metric}", system.name), samples);
             }
         }
         let retained = report.by_system("retained %", systems.len());
@@ -139,7 +139,7 @@ impl Checkpoint {
             // A sharded data directory can only be created by a running server.
             _ => {
                 let args: Vec<&str> = shards.iter().map(String::as_str).collect();
-                fill(server::lone(&base, "never", &args)?, state).await?;
+                fill(server::single_strata(&base, "never", &args)?, state).await?;
             }
         }
         let strata = self.capture.iter().map(|capture| System {
@@ -176,7 +176,7 @@ impl Checkpoint {
         let args: Vec<&str> = system.args.iter().map(String::as_str).collect();
         match system.protocol {
             Protocol::Redis => server::redis(dir, &args),
-            _ => server::lone(dir, &self.sync, &args),
+            _ => server::single_strata(dir, &self.sync, &args),
         }
     }
 
@@ -237,7 +237,7 @@ impl Checkpoint {
 
 /// Loads the state, and persists all of it in a checkpoint or in the base of an append-only file.
 async fn fill(mut server: Server, state: &State) -> Result<()> {
-    server.start(server::READY).await?;
+    server.start(server::READY_TIMEOUT).await?;
     state.fill(&server, 0, state.keys).await?;
     server.checkpoint().await?;
     server.stop().await
@@ -248,8 +248,8 @@ async fn save_redis(server: &Server) -> Result<(u64, Option<f64>)> {
     let mut connection = server.connect().await?;
     let (busy, status) = (["rdb_bgsave_in_progress"], "rdb_last_bgsave_status");
     connection.finish("BGSAVE", &busy, status).await?;
-    let image = server.data.join("dump.rdb");
-    let image = std::fs::metadata(&image).with_context(|| image.display().to_string())?;
+    let rdb = server.data.join("dump.rdb");
+    let rdb = std::fs::metadata(&rdb).with_context(|| rdb.display().to_string())?;
     let fork = connection.info("latest_fork_usec").await?;
-    Ok((image.len(), fork.parse().ok()))
+    Ok((rdb.len(), fork.parse().ok()))
 }

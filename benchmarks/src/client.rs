@@ -50,7 +50,7 @@ impl Client {
 
     /// Puts a value, and waits for the acknowledgement. Keys and values must not need escaping.
     pub async fn put(&mut self, key: &str, value: &str) -> Result<()> {
-        let (status, answer) = match self {
+        let (status, response) = match self {
             Client::Strata(connection) => {
                 let body = format!(r#"{{"op":"put","key":"{key}","value":"{value}"}}"#);
                 connection.exchange("POST", "/v1/kv", &body).await?
@@ -62,25 +62,25 @@ impl Client {
             }
             #[cfg(feature = "etcd-grpc")]
             Client::EtcdGrpc(connection) => return connection.put(key, value).await,
-            Client::Redis(connection) => return connection.must(&["SET", key, value]).await,
+            Client::Redis(connection) => return connection.expect_ok(&["SET", key, value]).await,
         };
         if status == 200 {
             return Ok(());
         }
-        Err(unexpected("put", String::from_utf8_lossy(&answer)))
+        Err(unexpected("put", String::from_utf8_lossy(&response)))
     }
 
     /// Returns the value of a key, if it exists. Supported for strata and Redis only.
     pub async fn get(&mut self, key: &str) -> Result<Option<String>> {
-        let unexpected = |answer: &str| unexpected(format!("get {key}"), answer);
+        let unexpected = |response: &str| unexpected(format!("get {key}"), response);
         match self {
             Client::Strata(connection) => {
                 let body = format!(r#"{{"op":"get","key":"{key}"}}"#);
-                let (status, answer) = connection.exchange("POST", "/v1/kv", &body).await?;
-                let answer = String::from_utf8_lossy(&answer);
-                match serde_json::from_str::<strata::api::Answer>(&answer) {
-                    Ok(answer) if status == 200 => Ok(answer.value),
-                    _ => Err(unexpected(&answer)),
+                let (status, response) = connection.exchange("POST", "/v1/kv", &body).await?;
+                let response = String::from_utf8_lossy(&response);
+                match serde_json::from_str::<strata::api::Answer>(&response) {
+                    Ok(response) if status == 200 => Ok(response.value),
+                    _ => Err(unexpected(&response)),
                 }
             }
             Client::Redis(connection) => match connection.command(&["GET", key]).await? {
@@ -121,12 +121,12 @@ pub async fn connect(addr: SocketAddr) -> Result<TcpStream> {
 
 /// Waits for a response from `addr`, with a timeout.
 pub async fn within<T, E: std::error::Error + Send + Sync + 'static>(
-    patience: Duration,
+    limit: Duration,
     addr: SocketAddr,
-    answer: impl Future<Output = Result<T, E>>,
+    response: impl Future<Output = Result<T, E>>,
 ) -> Result<T> {
-    match timeout(patience, answer).await {
-        Ok(answer) => answer.with_context(|| addr.to_string()),
-        Err(_) => bail!("no response from {addr} within {patience:?}"),
+    match timeout(limit, response).await {
+        Ok(response) => response.with_context(|| addr.to_string()),
+        Err(_) => bail!("no response from {addr} within {limit:?}"),
     }
 }

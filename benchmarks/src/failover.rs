@@ -8,7 +8,7 @@
 use super::client::{Client, Protocol};
 use super::report::{Report, Samples, named};
 use super::scratch::{Scratch, copy_dir, settle as sync_all};
-use super::server::{self, Cluster, READY, Server};
+use super::server::{self, Cluster, READY_TIMEOUT, Server};
 use super::state::State;
 use super::{Common, until, usage};
 use anyhow::{Context, Result, bail};
@@ -23,9 +23,9 @@ use tokio::time::timeout_at;
 
 const NODES: usize = 3;
 /// Interval between writes to one survivor.
-const BEGIN_EVERY: Duration = Duration::from_millis(5);
+const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 /// The benchmark fails if a cluster does not recover within this time.
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 pub struct Failover {
@@ -107,7 +107,7 @@ impl Failover {
             report.result(format!("{name} ms"), times[at].clone());
         }
         if let [strata, etcd] = &times[..] {
-            let ratio = Samples::of(strata.median() / etcd.median());
+            let ratio = Samples::single(strata.median() / etcd.median());
             report.result("p50 over p50, strata over etcd", ratio);
             report.result("round by round, strata over etcd", strata.over(etcd));
         }
@@ -126,7 +126,7 @@ impl Failover {
             return Ok(None);
         }
         let dir = scratch.dir("state")?;
-        let state = State::of_mib(self.state_mib, 256);
+        let state = State::from_mib(self.state_mib, 256);
         state.store(&dir, state.keys, NODES as u64)?;
         Ok(Some(dir))
     }
@@ -149,14 +149,14 @@ async fn round(
     settle: Duration,
     begins: &[String],
 ) -> Result<(f64, String)> {
-    server::start_all(servers, READY).await?;
+    server::start_all(servers, READY_TIMEOUT).await?;
     for server in servers.iter() {
         if server.protocol == Protocol::Strata {
-            server.until_loaded(READY).await?;
+            server.until_loaded(READY_TIMEOUT).await?;
         }
     }
     tokio::time::sleep(settle).await;
-    let leader = until("a leader", READY, BEGIN_EVERY, async || {
+    let leader = until("a leader", READY_TIMEOUT, WRITE_INTERVAL, async || {
         for (at, server) in servers.iter().enumerate() {
             if leads(server).await? {
                 return Ok(Some(at));
@@ -175,7 +175,7 @@ async fn leads(server: &Server) -> Result<bool> {
         return Ok(server.status().await?.role == "leader");
     }
     let path = "/v3/maintenance/status";
-    let (_, body) = server.ask("POST", path, "{}").await?;
+    let (_, body) = server.request_once("POST", path, "{}").await?;
     let status = serde_json::from_slice::<serde_json::Value>(&body);
     let status = status.with_context(|| format!("{path} of {}", server.name))?;
     Ok(status["leader"].is_string() && status["leader"] == status["header"]["member_id"])
@@ -191,7 +191,7 @@ async fn first_writes(
     let (done, mut first) = mpsc::unbounded_channel();
     let mut begun = 0;
     let mut waited: BTreeSet<&String> = begins.iter().collect();
-    while killed.elapsed() < LIMIT {
+    while killed.elapsed() < TIMEOUT {
         for (begin, server) in waited
             .iter()
             .flat_map(|begin| survivors.iter().map(move |to| (begin, to)))
@@ -209,12 +209,12 @@ async fn first_writes(
                 }
             });
         }
-        let next = Instant::now() + BEGIN_EVERY;
+        let next = Instant::now() + WRITE_INTERVAL;
         while let Ok(Some((begin, ms, name))) = timeout_at(next.into(), first.recv()).await {
             if waited.remove(&begin) && waited.is_empty() {
                 return Ok((ms, name));
             }
         }
     }
-    bail!("no write succeeded within {LIMIT:?} after the leader was killed")
+    bail!("no write succeeded within {TIMEOUT:?} after the leader was killed")
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 /// Timeout of one request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// `PutRequest`: key is field 1, value field 2, both of wire type 2 (length-delimited).
 const KEY: u8 = 1 << 3 | 2;
 const VALUE: u8 = 2 << 3 | 2;
@@ -31,7 +31,7 @@ impl Connection {
 
     pub async fn put(&mut self, key: &str, value: &str) -> Result<()> {
         let message = message(key, value);
-        let status = within(PATIENCE, self.addr, self.exchange(message)).await?;
+        let status = within(REQUEST_TIMEOUT, self.addr, self.exchange(message)).await?;
         match status.as_str() {
             "0" => Ok(()),
             status => Err(unexpected("put", format!("grpc-status {status}"))),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
 /// Timeout of one request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Connection {
     /// Sends one request, and returns the status and body of the response.
@@ -24,7 +24,7 @@ impl Connection {
             "{method} {path} HTTP/1.1\r\nhost: bench\r\ncontent-length: {}\r\n\r\n{body}",
             body.len()
         )?;
-        within(PATIENCE, self.addr, self.converse()).await
+        within(REQUEST_TIMEOUT, self.addr, self.converse()).await
     }
 
     async fn converse(&mut self) -> std::io::Result<(u16, Vec<u8>)> {

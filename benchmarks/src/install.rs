@@ -51,9 +51,9 @@ impl Install {
             engine.change(percent);
             let changed = engine.machine.counters().changed_bytes;
             let dir = scratch.dir(&format!("install{number}"))?;
-            let mut stage = Stage::new(&dir, &mut engine.machine, follower)?;
+            let mut pair = Pair::new(&dir, &mut engine.machine, follower)?;
             let began = Instant::now();
-            let (sent, resent) = stage.transfer(changed / 2)?;
+            let (sent, resent) = pair.transfer(changed / 2)?;
             let ms = began.elapsed().as_secs_f64() * 1e3;
             let full = engine.machine.counters().bytes;
             again.push(resent as f64 / (1 << 20) as f64);
@@ -78,7 +78,7 @@ impl Install {
     }
 }
 
-struct Stage<'a> {
+struct Pair<'a> {
     /// The leader's state.
     state: &'a mut Machine,
     /// The follower's state.
@@ -91,7 +91,7 @@ struct Stage<'a> {
     now_ms: u64,
 }
 
-impl<'a> Stage<'a> {
+impl<'a> Pair<'a> {
     /// Sets up a follower with a checkpoint of its state, and a leader whose log is fully compacted.
     fn new(dir: &Path, state: &'a mut Machine, mut live: Machine) -> Result<Self> {
         let base = live.applied();
@@ -157,8 +157,8 @@ impl<'a> Stage<'a> {
             }
         }
         for request in ready.chunks {
-            let piece = self.captures.read(&request);
-            self.leader.chunk_read(&request, piece);
+            let chunk = self.captures.read(&request);
+            self.leader.chunk_read(&request, chunk);
         }
         if let Some(batch) = ready.store {
             self.leader.stored(batch.sequence)?;
@@ -169,9 +169,9 @@ impl<'a> Stage<'a> {
     fn follower_does(&mut self, ready: Ready) -> Result<()> {
         let send = ready.send.into_iter().filter(|(to, _)| *to == LEADER);
         self.wire.extend(send);
-        for piece in ready.stage {
-            let (target, base) = (piece.meta.index, piece.base);
-            let reached = self.checkpoints.stage(piece)?;
+        for chunk in ready.stage {
+            let (target, base) = (chunk.meta.index, chunk.base);
+            let reached = self.checkpoints.stage(chunk)?;
             self.follower.staged(target, base, reached);
         }
         if let Some((meta, root)) = self.follower.installing().cloned() {

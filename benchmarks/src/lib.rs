@@ -97,9 +97,13 @@ fn usage(text: impl Into<String>) -> anyhow::Error {
     BenchError::Usage(text.into()).into()
 }
 
-fn unexpected(what: impl Into<String>, answer: impl Into<String>) -> anyhow::Error {
-    let (what, answer) = (what.into(), answer.into());
-    BenchError::Answer { what, answer }.into()
+fn unexpected(what: impl Into<String>, response: impl Into<String>) -> anyhow::Error {
+    let (what, response) = (what.into(), response.into());
+    BenchError::Answer {
+        what,
+        answer: response,
+    }
+    .into()
 }
 
 /// The arguments that precede strata's subcommands in the running program: none for `strata` itself, or the name of the

@@ -40,7 +40,7 @@ pub enum Keys {
 
 impl Keys {
     /// Returns the common prefix of a client's keys.
-    pub fn begin_of_client(client: u64) -> String {
+    pub fn client_prefix(client: u64) -> String {
         format!("key-{client}-")
     }
 }
@@ -127,12 +127,12 @@ impl Load {
         while phase.load(Ordering::Relaxed) != OVER {
             let key = match self.keys {
                 Keys::OfClient(keys) => {
-                    format!("{}{}", Keys::begin_of_client(client), count % keys)
+                    format!("{}{}", Keys::client_prefix(client), count % keys)
                 }
                 Keys::Anywhere(keys) => State::key(random.random_range(0..keys)),
             };
             let sent = Instant::now();
-            let outcome = connection.put(&key, self.values.of(random.random())).await;
+            let outcome = connection.put(&key, self.values.get(random.random())).await;
             let is_refusal = |error: &Error| matches!(error.downcast_ref(), Some(Answer { .. }));
             match (outcome, measured.get_mut(phase.load(Ordering::Relaxed))) {
                 (Err(error), _) if !is_refusal(&error) => return Err(error),

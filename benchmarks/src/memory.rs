@@ -29,20 +29,20 @@ impl Memory {
         let before = resident("self")?;
         let mut engine = Engine::filled(self.mib, self.value_bytes);
         let live = engine.machine.bytes() as f64;
-        let mut tell = |moment: &str| -> Result<()> {
+        let mut record = |moment: &str| -> Result<()> {
             let bytes = (resident("self")? - before) as f64;
             let ratio = bytes / live;
             report.run(named! {
                 "moment": moment, "live MB": live / 1e6, "resident MB": bytes / 1e6, "ratio": ratio,
             });
             let what = format!("resident per live byte, {moment}");
-            report.result(what, Samples::of(ratio));
+            report.result(what, Samples::single(ratio));
             Ok(())
         };
-        tell("at rest")?;
+        record("at rest")?;
         let capture = engine.machine.capture();
         engine.change(self.percent);
-        tell("capture held")?;
+        record("capture held")?;
         drop(capture);
         Ok(report)
     }

@@ -4,7 +4,7 @@ use super::client::Protocol;
 use super::load::{Keys, Load, Phase};
 use super::report::{Report, named};
 use super::scratch::Scratch;
-use super::server::{self, Cluster, READY, Server};
+use super::server::{self, Cluster, READY_TIMEOUT, Server};
 use super::state::Values;
 use super::{Common, usage};
 use anyhow::Result;
@@ -209,7 +209,7 @@ impl Puts {
 
     /// Returns shard boundaries that give each shard the same number of clients.
     fn bounds(&self, shards: usize) -> String {
-        let mut clients: Vec<String> = (0..self.clients).map(Keys::begin_of_client).collect();
+        let mut clients: Vec<String> = (0..self.clients).map(Keys::client_prefix).collect();
         clients.sort();
         let bounds = (1..shards).map(|shard| clients[shard * clients.len() / shards].clone());
         let mut bounds: Vec<String> = bounds.collect();
@@ -243,7 +243,7 @@ impl Puts {
     }
 
     async fn measure(&self, mut servers: Vec<Server>) -> Result<Phase> {
-        server::start_all(&mut servers, READY).await?;
+        server::start_all(&mut servers, READY_TIMEOUT).await?;
         let load = Load {
             protocol: servers[0].protocol,
             addrs: servers.iter().map(|server| server.addr).collect(),

@@ -18,7 +18,7 @@ pub(crate) use named;
 pub struct Samples(Vec<f64>);
 
 impl Samples {
-    pub fn of(value: f64) -> Self {
+    pub fn single(value: f64) -> Self {
         Self(vec![value])
     }
 
@@ -37,11 +37,11 @@ impl Samples {
         }
     }
 
-    fn least(&self) -> f64 {
+    fn min(&self) -> f64 {
         self.0.iter().copied().fold(f64::INFINITY, f64::min)
     }
 
-    fn most(&self) -> f64 {
+    fn max(&self) -> f64 {
         self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max)
     }
 
@@ -80,24 +80,24 @@ impl Report {
     }
 
     /// Records one run, and prints it to standard error immediately, because a benchmark takes minutes.
-    pub fn run(&mut self, figures: Named) {
-        eprintln!("{}", in_line(&figures));
-        self.runs.push(figures);
+    pub fn run(&mut self, metrics: Named) {
+        eprintln!("{}", in_line(&metrics));
+        self.runs.push(metrics);
     }
 
     /// Returns the samples of a metric for each of `systems` systems that ran in turn.
-    pub fn by_system(&self, figure: &str, systems: usize) -> Vec<Samples> {
+    pub fn by_system(&self, metric: &str, systems: usize) -> Vec<Samples> {
         let mut samples = vec![Samples::default(); systems];
-        let figures = self.runs.iter().flatten();
-        for (turn, (_, value)) in figures.filter(|(name, _)| *name == figure).enumerate() {
+        let metrics = self.runs.iter().flatten();
+        for (turn, (_, value)) in metrics.filter(|(name, _)| *name == metric).enumerate() {
             samples[turn % systems].push(value.as_f64().unwrap_or(f64::NAN));
         }
         samples
     }
 
     /// Adds a result that summarizes a metric over all runs.
-    pub fn summarize(&mut self, what: &str, figure: &str) {
-        self.result(what, self.by_system(figure, 1).remove(0));
+    pub fn summarize(&mut self, what: &str, metric: &str) {
+        self.result(what, self.by_system(metric, 1).remove(0));
     }
 
     /// Adds a result, which is shown with its median and range.
@@ -116,8 +116,8 @@ impl Report {
             fields.map(|(name, value)| (name.into(), value)).collect()
         };
         let results = self.results.iter().map(|(what, samples)| {
-            json!({"what": what, "median": samples.median(), "min": samples.least(),
-                   "max": samples.most(), "n": samples.0.len()})
+            json!({"what": what, "median": samples.median(), "min": samples.min(),
+                   "max": samples.max(), "n": samples.0.len()})
         });
         let document = json!({
             "command": self.command,
@@ -137,15 +137,8 @@ impl Report {
         let runs = table(head.chain(rows).collect());
         let head = ["", "median", "min", "max", "n"].map(String::from);
         let rows = self.results.iter().map(|(what, samples)| {
-            let [median, least, most] =
-                [samples.median(), samples.least(), samples.most()].map(number);
-            vec![
-                what.clone(),
-                median,
-                least,
-                most,
-                samples.0.len().to_string(),
-            ]
+            let [median, min, max] = [samples.median(), samples.min(), samples.max()].map(number);
+            vec![what.clone(), median, min, max, samples.0.len().to_string()]
         });
         let results = table([head.to_vec()].into_iter().chain(rows).collect());
         let notes: String = self
@@ -168,7 +161,7 @@ fn in_line(named: &Named) -> String {
 fn cell(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        Value::Number(figure) if figure.is_f64() => number(figure.as_f64().unwrap_or(f64::NAN)),
+        Value::Number(float) if float.is_f64() => number(float.as_f64().unwrap_or(f64::NAN)),
         Value::Null => "-".into(),
         other => other.to_string(),
     }
@@ -215,10 +208,7 @@ mod tests {
     #[test]
     fn a_ratio_is_the_median_of_the_ratios_of_neighbouring_runs() {
         let ratio = samples(&[10.0, 30.0, 20.0]).over(&samples(&[5.0, 10.0, 20.0]));
-        assert_eq!(
-            (ratio.median(), ratio.least(), ratio.most()),
-            (2.0, 1.0, 3.0)
-        );
+        assert_eq!((ratio.median(), ratio.min(), ratio.max()), (2.0, 1.0, 3.0));
         assert_eq!(samples(&[4.0, 1.0]).median(), 2.5);
         assert!(samples(&[]).median().is_nan());
     }

@@ -1,17 +1,17 @@
 //! A Redis client that implements the part of RESP2 that the benchmarks need.
 
 use super::client::{Connection, within};
-use super::server::LIMIT;
+use super::server::TIMEOUT;
 use super::{unexpected, until};
 use anyhow::Result;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
 /// Timeout of one request, which may be a SAVE of the whole state.
-const PATIENCE: Duration = Duration::from_secs(120);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Polling more often would slow down the measured server.
-const ASK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Reply {
@@ -29,18 +29,18 @@ impl Connection {
     }
 
     /// Sends the queued commands, and reads the given number of replies.
-    pub async fn flush(&mut self, answers: usize) -> Result<Vec<Reply>> {
+    pub async fn flush(&mut self, count: usize) -> Result<Vec<Reply>> {
         let addr = self.addr;
         let exchange = async {
             self.stream.get_mut().write_all(&self.request).await?;
             self.request.clear();
-            let mut replies = Vec::with_capacity(answers);
-            for _ in 0..answers {
+            let mut replies = Vec::with_capacity(count);
+            for _ in 0..count {
                 replies.push(self.read().await?);
             }
             Ok::<_, std::io::Error>(replies)
         };
-        within(PATIENCE, addr, exchange).await
+        within(REQUEST_TIMEOUT, addr, exchange).await
     }
 
     pub async fn command(&mut self, words: &[&str]) -> Result<Reply> {
@@ -50,7 +50,7 @@ impl Connection {
     }
 
     /// Runs a command that must succeed with a status reply such as `+OK`.
-    pub async fn must(&mut self, words: &[&str]) -> Result<()> {
+    pub async fn expect_ok(&mut self, words: &[&str]) -> Result<()> {
         match self.command(words).await? {
             Reply::Text(_) => Ok(()),
             other => Err(unexpected(words.join(" "), format!("{other:?}"))),
@@ -75,9 +75,9 @@ impl Connection {
     /// Starts a background command, waits until the `busy` fields of INFO are 0, and checks that the field `status` is
     /// `ok`.
     pub async fn finish(&mut self, command: &str, busy: &[&str], status: &str) -> Result<()> {
-        self.must(&[command]).await?;
+        self.expect_ok(&[command]).await?;
         let what = format!("{command} to finish");
-        until(&what, LIMIT, ASK_EVERY, async || {
+        until(&what, TIMEOUT, POLL_INTERVAL, async || {
             for field in busy {
                 if self.info(field).await? != "0" {
                     return Ok(None);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_kind_of_answer_is_read_and_nonsense_is_refused() {
+    async fn every_reply_type_is_parsed_and_garbage_is_rejected() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let server = tokio::spawn(async move {

@@ -7,7 +7,7 @@
 use super::client::Protocol;
 use super::report::{Report, named};
 use super::scratch::{Scratch, copy_dir, read_all, settle};
-use super::server::{self, ASK_EVERY, LIMIT, Server};
+use super::server::{self, POLL_INTERVAL, Server, TIMEOUT};
 use super::state::State;
 use super::{Common, until, usage};
 use anyhow::Result;
@@ -80,7 +80,7 @@ impl Variant {
 
 impl Restart {
     pub(super) async fn run(&self, scratch: &Scratch) -> Result<Report> {
-        let state = State::of_mib(self.state_mib, self.value_bytes);
+        let state = State::from_mib(self.state_mib, self.value_bytes);
         if self.tail() > state.keys {
             let text =
                 "the log tail cannot be larger than the state; lower --tail-mib or --tail-entries";
@@ -118,7 +118,7 @@ impl Restart {
                 let seconds = began.elapsed().as_secs_f64();
                 let loaded = match server.protocol {
                     Protocol::Strata => {
-                        server.until_loaded(LIMIT).await?;
+                        server.until_loaded(TIMEOUT).await?;
                         began.elapsed().as_secs_f64()
                     }
                     _ => seconds,
@@ -172,12 +172,12 @@ impl Restart {
         }
         let shards = state.shard_args(self.shards);
         settings.extend(shards.iter().map(String::as_str));
-        server::lone(dir, "never", &settings)
+        server::single_strata(dir, "never", &settings)
     }
 
     fn tail(&self) -> u64 {
-        let of_mib = (self.tail_mib << 20) / self.value_bytes.max(1) as u64;
-        self.tail_entries.unwrap_or(of_mib)
+        let from_mib = (self.tail_mib << 20) / self.value_bytes.max(1) as u64;
+        self.tail_entries.unwrap_or(from_mib)
     }
 
     /// Creates the data of a variant. The strata variants share most of it.
@@ -193,7 +193,7 @@ impl Restart {
                 state.keys
             };
             state.store(&server.data, until, 1)?;
-            server.start(LIMIT).await?;
+            server.start(TIMEOUT).await?;
             state.fill(&server, until, state.keys).await?;
             if with_tail && self.scattered {
                 state.rewrite(&server, self.tail()).await?;
@@ -204,18 +204,18 @@ impl Restart {
             // The variant `StrataCheckpoint` saved a copy of its state without the tail here.
             let early = scratch.path().join("early");
             copy_dir(&early, &dir)?;
-            server.start(LIMIT).await?;
+            server.start(TIMEOUT).await?;
             state.fill(&server, tail_from, state.keys).await?;
             return server.stop().await;
         }
-        server.start(server::READY).await?;
+        server.start(server::READY_TIMEOUT).await?;
         state.fill(&server, 0, tail_from).await?;
         match variant {
             Variant::StrataCheckpoint => {
                 server.checkpoint().await?;
                 server.stop().await?;
                 copy_dir(&dir, &scratch.path().join("early"))?;
-                server.start(LIMIT).await?;
+                server.start(TIMEOUT).await?;
             }
             Variant::RedisAofRdb => server.checkpoint().await?,
             _ => {}
@@ -223,7 +223,7 @@ impl Restart {
         state.fill(&server, tail_from, state.keys).await?;
         match variant {
             Variant::StrataCheckpoint => server.checkpoint().await?,
-            Variant::RedisRdb => server.connect().await?.must(&["SAVE"]).await?,
+            Variant::RedisRdb => server.connect().await?.expect_ok(&["SAVE"]).await?,
             _ => {}
         }
         server.stop().await
@@ -236,13 +236,18 @@ async fn phases(server: &Server) -> Result<(Option<u64>, Option<String>)> {
         return Ok((None, None));
     }
     // The read may be served just before the status reports the last phase.
-    let recovery = until("the last recovery phase", LIMIT, ASK_EVERY, async || {
-        let shards = server.shards().await?;
-        let mut recoveries = shards.into_iter().map(|shard| shard.recovery);
-        let (mut first, rest) = (recoveries.next().unwrap_or_default(), recoveries);
-        first.replayed_entries += rest.map(|other| other.replayed_entries).sum::<u64>();
-        Ok(first.phases_ms.contains_key("join").then_some(first))
-    })
+    let recovery = until(
+        "the last recovery phase",
+        TIMEOUT,
+        POLL_INTERVAL,
+        async || {
+            let shards = server.shards().await?;
+            let mut recoveries = shards.into_iter().map(|shard| shard.recovery);
+            let (mut first, rest) = (recoveries.next().unwrap_or_default(), recoveries);
+            first.replayed_entries += rest.map(|other| other.replayed_entries).sum::<u64>();
+            Ok(first.phases_ms.contains_key("join").then_some(first))
+        },
+    )
     .await?;
     let phases: Vec<String> = recovery
         .phases_ms

@@ -55,8 +55,8 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        let told = self.remover.stdin.take().map(|mut input| writeln!(input));
-        if let Err(error) = told.transpose().and_then(|_| self.remover.wait()) {
+        let notified = self.remover.stdin.take().map(|mut input| writeln!(input));
+        if let Err(error) = notified.transpose().and_then(|_| self.remover.wait()) {
             eprintln!("strata bench: {}: {error}", self.dir.display());
         }
     }

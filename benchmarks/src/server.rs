@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 use strata::api::Status;
 
 /// Timeout for a new cluster to accept its first write.
-pub const READY: Duration = Duration::from_secs(30);
+pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for loading or writing a whole state.
-pub const LIMIT: Duration = Duration::from_secs(300);
-pub const ASK_EVERY: Duration = Duration::from_millis(5);
+pub const TIMEOUT: Duration = Duration::from_secs(300);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A server that can be started, killed and started again.
 pub struct Server {
@@ -83,7 +83,7 @@ impl Server {
         {
             drop(child.stdin.take());
             let what = format!("{} to exit", self.name);
-            until(&what, READY, ASK_EVERY, async || {
+            until(&what, READY_TIMEOUT, POLL_INTERVAL, async || {
                 Ok(child.try_wait()?.map(|_| ()))
             })
             .await?;
@@ -93,7 +93,7 @@ impl Server {
     }
 
     /// Fails if the process has exited unexpectedly.
-    pub fn must_run(&mut self) -> Result<()> {
+    pub fn check_running(&mut self) -> Result<()> {
         if let Some(child) = &mut self.child
             && child.try_wait()?.is_none()
         {
@@ -118,7 +118,7 @@ impl Server {
     pub async fn restart(&mut self, state: &State, shards: u64) -> Result<Instant> {
         let began = self.spawn()?;
         let read = async |client: &mut Client| state.check_last(client, shards).await;
-        self.until_served("read", LIMIT, read).await?;
+        self.until_served("read", TIMEOUT, read).await?;
         Ok(began)
     }
 
@@ -127,15 +127,15 @@ impl Server {
         &mut self,
         what: &str,
         limit: Duration,
-        ask: impl AsyncFn(&mut Client) -> Result<()>,
+        request: impl AsyncFn(&mut Client) -> Result<()>,
     ) -> Result<()> {
         let what = format!("the first {what} on {}", self.name);
-        until(&what, limit, ASK_EVERY, async || {
-            self.must_run()?;
+        until(&what, limit, POLL_INTERVAL, async || {
+            self.check_running()?;
             let Ok(mut client) = Client::open(self.protocol, self.addr).await else {
                 return Ok(None);
             };
-            Ok(ask(&mut client).await.ok())
+            Ok(request(&mut client).await.ok())
         })
         .await
     }
@@ -143,7 +143,7 @@ impl Server {
     /// Waits until all of a strata server's state is in memory.
     pub async fn until_loaded(&self, limit: Duration) -> Result<()> {
         let what = format!("{} to load its whole state", self.name);
-        until(&what, limit, ASK_EVERY, async || {
+        until(&what, limit, POLL_INTERVAL, async || {
             let shards = self.shards().await?;
             let is_loaded =
                 |shard: &Status| !shard.recovery.loads_later || shard.recovery.loaded_ms.is_some();
@@ -153,13 +153,18 @@ impl Server {
     }
 
     /// Sends one HTTP request on a new connection, and returns the status and body of the response.
-    pub async fn ask(&self, method: &str, path: &str, body: &str) -> Result<(u16, Vec<u8>)> {
+    pub async fn request_once(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<(u16, Vec<u8>)> {
         self.connect().await?.exchange(method, path, body).await
     }
 
     /// Fetches `/status` from a strata server.
     pub async fn status(&self) -> Result<Status> {
-        let (_, body) = self.ask("GET", "/status", "").await?;
+        let (_, body) = self.request_once("GET", "/status", "").await?;
         serde_json::from_slice(&body).with_context(|| format!("/status of {}", self.name))
     }
 
@@ -185,12 +190,12 @@ impl Server {
             return redis.finish("BGREWRITEAOF", &busy, status).await;
         }
         let before = self.shards().await?;
-        let (status, body) = self.ask("POST", "/admin/checkpoint", "").await?;
+        let (status, body) = self.request_once("POST", "/admin/checkpoint", "").await?;
         if status != 202 {
-            let answer = String::from_utf8_lossy(&body);
-            return Err(unexpected("/admin/checkpoint", answer));
+            let response = String::from_utf8_lossy(&body);
+            return Err(unexpected("/admin/checkpoint", response));
         }
-        until("the checkpoint", LIMIT, ASK_EVERY, async || {
+        until("the checkpoint", TIMEOUT, POLL_INTERVAL, async || {
             let now = self.shards().await?;
             let mut shards = now.iter().zip(&before);
             let done = shards.all(|(now, then)| now.checkpoint.written > then.checkpoint.written);
@@ -281,7 +286,7 @@ impl Cluster<'_> {
              --initial-cluster {all} --logger zap --log-level warn --data-dir",
             self.heartbeat_ms, self.election_ms
         );
-        let mut command = tethered(&installed("etcd", "etcd-server")?);
+        let mut command = killed_with_parent(&installed("etcd", "etcd-server")?);
         command.args(args.split_whitespace()).arg(&data);
         Ok(Server::new(&name, self.protocol, addr, &data, command))
     }
@@ -289,14 +294,14 @@ impl Cluster<'_> {
 
 /// Creates a single strata server with its data in `dir/n1`. It needs no votes, so its election timeout is minimal. It
 /// writes checkpoints only on request.
-pub fn lone(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
-    let when_told = ["--checkpoint-entries", "0", "--log-limit", "1024GiB"];
+pub fn single_strata(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
+    let manual_checkpoints = ["--checkpoint-entries", "0", "--log-limit", "1024GiB"];
     let cluster = Cluster {
         protocol: Protocol::Strata,
         sync,
         heartbeat_ms: 10,
         election_ms: 20,
-        more: &[&when_told, more].concat(),
+        more: &[&manual_checkpoints, more].concat(),
     };
     Ok(cluster.servers(dir, 1)?.remove(0))
 }
@@ -304,7 +309,7 @@ pub fn lone(dir: &Path, sync: &str, more: &[&str]) -> Result<Server> {
 /// Creates a Redis server with its files in `data`, without starting it. It saves and rewrites only on request.
 /// Compression is off, because the values are incompressible.
 pub fn redis(data: &Path, more: &[&str]) -> Result<Server> {
-    let mut command = tethered(&installed("redis-server", "redis-server")?);
+    let mut command = killed_with_parent(&installed("redis-server", "redis-server")?);
     let addr = free_ports(1)?.remove(0);
     let args = "--bind 127.0.0.1 --daemonize no --rdbcompression no --auto-aof-rewrite-percentage 0 --port";
     command.args(args.split(' ')).arg(addr.port().to_string());
@@ -313,7 +318,7 @@ pub fn redis(data: &Path, more: &[&str]) -> Result<Server> {
 }
 
 /// Returns a command for a program that is killed when this process exits.
-fn tethered(program: &Path) -> Command {
+fn killed_with_parent(program: &Path) -> Command {
     let setpriv = find("setpriv");
     let mut command = Command::new(setpriv.as_deref().unwrap_or(program));
     if setpriv.is_some() {

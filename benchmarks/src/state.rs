@@ -17,7 +17,7 @@ use strata::types::{Membership, ServerId};
 /// Number of concurrent writers that preload strata.
 const FILLERS: u64 = 64;
 /// Number of pipelined commands per batch when preloading Redis.
-const PIECE: u64 = 1_000;
+const BATCH_COMMANDS: u64 = 1_000;
 
 /// Values of a fixed length, sliced from one random string.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl Values {
     }
 
     /// Returns the value for a number.
-    pub fn of(&self, number: u64) -> &str {
+    pub fn get(&self, number: u64) -> &str {
         // Fibonacci hashing maps adjacent numbers to distant offsets.
         let at = (number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 48) as usize;
         &self.text[at..at + self.bytes]
@@ -56,7 +56,7 @@ pub struct State {
 
 impl State {
     /// Creates a state with enough keys for `mib` MiB of values.
-    pub fn of_mib(mib: u64, value_bytes: usize) -> Self {
+    pub fn from_mib(mib: u64, value_bytes: usize) -> Self {
         Self {
             keys: (mib << 20) / value_bytes.max(1) as u64,
             values: Values::new(value_bytes),
@@ -74,7 +74,7 @@ impl State {
         for number in 0..keys {
             let op = KvOp::Put {
                 key: Self::key(number),
-                value: self.values.of(number).to_owned(),
+                value: self.values.get(number).to_owned(),
             };
             let command = Command {
                 origin: None,
@@ -117,7 +117,7 @@ impl State {
             let values = self.values.clone();
             fillers.push(tokio::spawn(async move {
                 for number in (filler..count).step_by(FILLERS as usize).map(number) {
-                    client.put(&Self::key(number), values.of(number)).await?;
+                    client.put(&Self::key(number), values.get(number)).await?;
                 }
                 anyhow::Ok(())
             }));
@@ -130,10 +130,10 @@ impl State {
 
     async fn fill_redis(&self, server: &Server, from: u64, to: u64) -> Result<()> {
         let mut connection = server.connect().await?;
-        for begin in (from..to).step_by(PIECE as usize) {
-            let end = (begin + PIECE).min(to);
+        for begin in (from..to).step_by(BATCH_COMMANDS as usize) {
+            let end = (begin + BATCH_COMMANDS).min(to);
             for number in begin..end {
-                connection.queue(&["SET", &Self::key(number), self.values.of(number)]);
+                connection.queue(&["SET", &Self::key(number), self.values.get(number)]);
             }
             for reply in connection.flush((end - begin) as usize).await? {
                 if !matches!(reply, resp::Reply::Text(_)) {
@@ -167,7 +167,7 @@ impl State {
         for end in self.bounds(shards).into_iter().chain([self.keys]) {
             let last = end - 1;
             let found = client.get(&Self::key(last)).await?;
-            if found.as_deref() != Some(self.values.of(last)) {
+            if found.as_deref() != Some(self.values.get(last)) {
                 let what = format!("get {}", Self::key(last));
                 return Err(unexpected(what, format!("{found:?}")));
             }

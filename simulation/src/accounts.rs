@@ -13,10 +13,10 @@ const COUNT: &str = "transfers";
 /// Counts the transfers by outcome, and remembers the first inconsistent read.
 #[derive(Default)]
 pub struct Accounts {
-    asked: i64,
+    requested: i64,
     acknowledged: i64,
     refused: i64,
-    wrong: Option<Violation>,
+    violation: Option<Violation>,
 }
 
 /// The kind of request, which determines how its response is interpreted.
@@ -59,12 +59,12 @@ impl Accounts {
                 (KvOp::Scan(scan), Request::Read)
             }
             limited => {
-                self.asked += 1;
+                self.requested += 1;
                 let (number, distance) = (draw(ACCOUNTS), 1 + draw(ACCOUNTS - 1));
                 let amount = 1 + draw(9) as i64;
                 let from = account(number);
                 let to = account((number + distance) % ACCOUNTS);
-                let least = Condition::AtLeast {
+                let floor = Condition::AtLeast {
                     key: from.clone(),
                     amount: -20,
                 };
@@ -73,7 +73,7 @@ impl Accounts {
                     amount,
                 };
                 let transaction = Transaction {
-                    conditions: Vec::from_iter((limited == 2).then_some(least)),
+                    conditions: Vec::from_iter((limited == 2).then_some(floor)),
                     steps: vec![add(&from, -amount), add(&to, amount), add(COUNT, 1)],
                 };
                 (KvOp::Txn(transaction), Request::Transfer)
@@ -85,15 +85,20 @@ impl Accounts {
         match (request, result) {
             (Request::Transfer, Ok(_)) => self.acknowledged += 1,
             (Request::Transfer, Err(error)) => self.refused += i64::from(error.definite),
-            (Request::Read, Ok(answer)) => {
-                let steps = answer.steps.iter().flatten().flatten().map(String::as_str);
-                let entries = answer.entries.iter().flatten();
+            (Request::Read, Ok(response)) => {
+                let steps = response
+                    .steps
+                    .iter()
+                    .flatten()
+                    .flatten()
+                    .map(String::as_str);
+                let entries = response.entries.iter().flatten();
                 let entries = entries.map(|entry| entry.value.as_str());
                 let total = total(steps.chain(entries));
-                if total != Some(0) && self.wrong.is_none() {
-                    self.wrong = Some(Violation(format!(
-                        "a read of all accounts at index {} shows a total of {total:?}: {answer:?}",
-                        answer.index
+                if total != Some(0) && self.violation.is_none() {
+                    self.violation = Some(Violation(format!(
+                        "a read of all accounts at index {} shows a total of {total:?}: {response:?}",
+                        response.index
                     )));
                 }
             }
@@ -104,8 +109,8 @@ impl Accounts {
     /// Checks at the end that no read was inconsistent, the total is 0, and every acknowledged transfer was applied
     /// exactly once.
     pub fn check(&self, machine: &Machine) -> Result<(), Violation> {
-        if let Some(wrong) = &self.wrong {
-            return Err(wrong.clone());
+        if let Some(violation) = &self.violation {
+            return Err(violation.clone());
         }
         let balances: Vec<_> = (0..ACCOUNTS)
             .filter_map(|number| machine.get(&account(number)))
@@ -115,11 +120,11 @@ impl Accounts {
             .get(COUNT)
             .map_or(Some(0), |count| count.parse().ok());
         // Some transfers are still pending, and some will never get a response.
-        let possible = self.acknowledged..=self.asked - self.refused;
+        let possible = self.acknowledged..=self.requested - self.refused;
         if total != Some(0) || !made.is_some_and(|made: i64| possible.contains(&made)) {
             return Err(Violation(format!(
                 "the accounts total {total:?} after {made:?} transfers; {} were requested, {} acknowledged and {} rejected",
-                self.asked, self.acknowledged, self.refused
+                self.requested, self.acknowledged, self.refused
             )));
         }
         Ok(())

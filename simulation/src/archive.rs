@@ -5,10 +5,10 @@
 //! whole state must be. A sharded cluster is restored to a global snapshot, in which no cross-shard transfer may be
 //! lost or duplicated.
 
+use super::cross_shard::CrossShardTransfers;
 use super::events::{Arrival, Event};
 use super::invariants::Violation;
 use super::options::Options;
-use super::purses::Purses;
 use super::world::World;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -30,7 +30,7 @@ use strata::store;
 use strata::types::{Index, ServerId, ShardId};
 
 /// While faults are active, one archive job in this many is interrupted.
-const BREAK: u64 = 12;
+const FAIL_ONE_IN: u64 = 12;
 /// Merges log objects early, and one request at a time, so that a seed always fails at the same request.
 const JOINING: Joining = Joining {
     pieces: 4,
@@ -46,7 +46,7 @@ pub struct Archive {
     writers: BTreeMap<(ServerId, ShardId), [Writer; 2]>,
     rng: Pcg64Mcg,
     /// The archive is unreachable until this time.
-    away_until: u64,
+    unreachable_until: u64,
     /// The last entry that a leader has reported as restorable.
     pub claimed: Index,
     /// For each global snapshot, the shards that have reported it as archived.
@@ -54,7 +54,7 @@ pub struct Archive {
 }
 
 /// The result of a restore, with the state machines of a server that starts from it.
-pub struct Back {
+pub struct Restored {
     pub restored: RestoredCluster,
     pub machines: Vec<Machine>,
 }
@@ -76,7 +76,7 @@ impl Archive {
             layout: Layout::even(shards.into()).expect("a valid number of shards"),
             writers: BTreeMap::new(),
             rng: Pcg64Mcg::seed_from_u64(seed ^ 0xa2c4_17e5),
-            away_until: 0,
+            unreachable_until: 0,
             claimed: 0,
             snapshots: BTreeMap::new(),
         }
@@ -123,7 +123,7 @@ impl Archive {
         Ok((disk, restored.map_err(|error| error.to_string())?))
     }
 
-    pub fn restored(&self) -> Result<Back, String> {
+    pub fn restored(&self) -> Result<Restored, String> {
         let (disk, restored) = self.restore(None)?;
         let disk = Arc::new(disk);
         let (policy, layout) = (Policy::default(), &self.layout);
@@ -144,14 +144,14 @@ impl Archive {
             }
             machines.push(machine);
         }
-        Ok(Back { restored, machines })
+        Ok(Restored { restored, machines })
     }
 
     /// Returns the newest global snapshot that all shards have reported as archived.
     pub fn claimed_snapshot(&self) -> u64 {
         let mut known = self.snapshots.iter();
-        let whole = known.rfind(|(_, shards)| shards.len() == self.layout.shards());
-        whole.map_or(0, |(number, _)| *number)
+        let complete = known.rfind(|(_, shards)| shards.len() == self.layout.shards());
+        complete.map_or(0, |(number, _)| *number)
     }
 }
 
@@ -174,12 +174,12 @@ impl World {
     ) -> Result<(), Violation> {
         let (now_ms, healed) = (self.now_ms, self.network.healed);
         let archive = &mut self.archive;
-        if healed || now_ms >= archive.away_until {
+        if healed || now_ms >= archive.unreachable_until {
             archive.objects.cut_off(false);
-            if !healed && archive.random(BREAK) == 0 {
+            if !healed && archive.random(FAIL_ONE_IN) == 0 {
                 let changes = archive.random(6);
                 archive.objects.cut_off_after(changes);
-                archive.away_until = now_ms + 50 + archive.random(4_000);
+                archive.unreachable_until = now_ms + 50 + archive.random(4_000);
                 self.report.coverage.count("archive-cut-off");
             }
         }
@@ -191,7 +191,7 @@ impl World {
             self.check_archive()?;
         }
         let delay = 1 + self.archive.random(10);
-        self.tell(delay, id, shard, Input::Archived(report));
+        self.schedule_input(delay, id, shard, Input::Archived(report));
         Ok(())
     }
 
@@ -201,7 +201,7 @@ impl World {
         for shard in (0..self.options.shards).map(ShardId) {
             // The delay lets messages between shards overtake the notification.
             let delay = self.archive.random(60);
-            self.tell(delay, id, shard, Input::Snapshot(number));
+            self.schedule_input(delay, id, shard, Input::Snapshot(number));
         }
     }
 
@@ -256,7 +256,7 @@ impl World {
         }
         if back.restored.snapshot > 0 {
             let machines: Vec<&Machine> = back.machines.iter().collect();
-            Purses::check(&machines).map_err(|Violation(why)| {
+            CrossShardTransfers::check(&machines).map_err(|Violation(why)| {
                 let number = back.restored.snapshot;
                 Violation(format!("in snapshot {number}, {why}"))
             })?;
@@ -271,12 +271,12 @@ impl World {
         (0..self.options.shards).map(ShardId).all(|shard| {
             self.leading(shard).is_some_and(|replica| {
                 let status = replica.status().archive;
-                let whole = match self.options.shards {
+                let complete = match self.options.shards {
                     1 => status.lag_entries == 0,
                     // A snapshot taken after the faults were healed.
                     _ => status.snapshot > self.options.faulty_ms,
                 };
-                status.state.is_empty() || (status.state == "archiving" && whole)
+                status.state.is_empty() || (status.state == "archiving" && complete)
             })
         })
     }
@@ -290,7 +290,7 @@ impl World {
         if self.options.shards > 1 {
             return Ok(());
         }
-        let Back { restored, machines } = self.archive.restored().map_err(Violation)?;
+        let Restored { restored, machines } = self.archive.restored().map_err(Violation)?;
         let live = self
             .leading(ShardId(0))
             .expect("the servers agree on a leader");

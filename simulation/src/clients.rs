@@ -42,23 +42,23 @@ struct Client {
     /// The server that received the last request.
     server: ServerId,
     /// An append with an indefinite outcome, which the client may retry within its session.
-    doubtful: Option<Question>,
+    retryable: Option<PendingOp>,
 }
 
 struct Waiting {
     client: usize,
     server: ServerId,
-    question: Question,
+    pending: PendingOp,
 }
 
-struct Question {
+struct PendingOp {
     op: KvOp,
     session: Option<Session>,
-    about: About,
+    purpose: Purpose,
 }
 
 /// The check that a request's response belongs to.
-enum About {
+enum Purpose {
     Register(Op),
     /// The append of this value.
     Append(i64),
@@ -68,12 +68,12 @@ enum About {
 
 struct Append {
     list: u64,
-    fate: Answered,
+    outcome: AppendOutcome,
     is_repeated: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Answered {
+enum AppendOutcome {
     Unknown,
     Acknowledged,
     Refused,
@@ -86,7 +86,7 @@ impl Clients {
             session: number + 1,
             sequence: 0,
             server: ServerId(1 + number % 3),
-            doubtful: None,
+            retryable: None,
         };
         Self {
             clients: (0..count).map(client).collect(),
@@ -125,22 +125,22 @@ impl Load for Clients {
             self.clients[client].server = servers[draw(servers.len() as u64) as usize];
         }
         let server = self.clients[client].server;
-        let question = match self.clients[client].doubtful.take() {
-            Some(doubtful) if draw(4) > 0 => {
+        let pending = match self.clients[client].retryable.take() {
+            Some(retryable) if draw(4) > 0 => {
                 // However often it is retried, it must take effect at most once.
-                if let About::Append(value) = doubtful.about {
+                if let Purpose::Append(value) = retryable.purpose {
                     self.appends
                         .get_mut(&value)
                         .expect("the append was recorded")
                         .is_repeated = true;
                 }
-                doubtful
+                retryable
             }
-            _ => self.new_question(client, now_ms, draw),
+            _ => self.next_pending_op(client, now_ms, draw),
         };
         let request = Request {
-            op: question.op.clone(),
-            session: question.session,
+            op: pending.op.clone(),
+            session: pending.session,
             stale: false,
             timeout_ms: Some(TIMEOUT_MS),
         };
@@ -149,7 +149,7 @@ impl Load for Clients {
         let waiting = Waiting {
             client,
             server,
-            question,
+            pending,
         };
         self.waiting.insert(ticket, waiting);
         Some((server, ticket, request))
@@ -160,35 +160,35 @@ impl Load for Clients {
             return;
         };
         let Waiting {
-            client, question, ..
+            client, pending, ..
         } = waiting;
-        if let About::Accounts(request) = question.about {
+        if let Purpose::Accounts(request) = pending.purpose {
             self.accounts.answered(request, &result);
         }
         let definite = result.as_ref().err().map(|error| error.definite);
         if definite.is_none() {
             self.acknowledged += 1;
         }
-        if let About::Append(value) = question.about
+        if let Purpose::Append(value) = pending.purpose
             && let Some(append) = self.appends.get_mut(&value)
         {
-            append.fate = match (definite, append.is_repeated) {
-                (None, _) => Answered::Acknowledged,
-                (Some(true), false) => Answered::Refused,
+            append.outcome = match (definite, append.is_repeated) {
+                (None, _) => AppendOutcome::Acknowledged,
+                (Some(true), false) => AppendOutcome::Refused,
                 // An earlier attempt may still take effect.
-                (Some(true), true) | (Some(false), _) => Answered::Unknown,
+                (Some(true), true) | (Some(false), _) => AppendOutcome::Unknown,
             };
-            if append.fate == Answered::Unknown && question.session.is_some() {
-                self.clients[client].doubtful = Some(question);
+            if append.outcome == AppendOutcome::Unknown && pending.session.is_some() {
+                self.clients[client].retryable = Some(pending);
             }
             return;
         }
-        let About::Register(op) = question.about else {
+        let Purpose::Register(op) = pending.purpose else {
             return;
         };
         let phase = match result {
-            Ok(answer) => Phase::Ok(match &op {
-                Op::Read { .. } => Ret::Value(match answer.value {
+            Ok(response) => Phase::Ok(match &op {
+                Op::Read { .. } => Ret::Value(match response.value {
                     None => Value::Nil,
                     Some(text) => text.parse().map_or(Value::Text(text.into()), Value::Int),
                 }),
@@ -231,14 +231,14 @@ impl Load for Clients {
 
 impl Clients {
     /// Creates a client's next request. A third of the writes use its session.
-    fn new_question(
+    fn next_pending_op(
         &mut self,
         client: usize,
         now_ms: u64,
         draw: &mut dyn FnMut(u64) -> u64,
-    ) -> Question {
-        let (op, about) = self.question(draw);
-        if let About::Register(op) = &about {
+    ) -> PendingOp {
+        let (op, purpose) = self.random_op(draw);
+        if let Purpose::Register(op) = &purpose {
             self.record(client, now_ms, Phase::Invoke, op.clone());
         }
         let session = (!op.is_read_only() && draw(3) == 0).then(|| {
@@ -249,24 +249,28 @@ impl Clients {
                 sequence: client.sequence,
             }
         });
-        Question { op, session, about }
+        PendingOp {
+            op,
+            session,
+            purpose,
+        }
     }
 
-    fn question(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (KvOp, About) {
+    fn random_op(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (KvOp, Purpose) {
         let register = draw(REGISTERS);
         let key = format!("r{register}");
         let name = Key::Int(register as i64);
         let value = self.next_value;
         self.next_value += 1;
         match draw(12) {
-            0..2 => (KvOp::Get { key }, About::Register(Op::Read { key: name })),
+            0..2 => (KvOp::Get { key }, Purpose::Register(Op::Read { key: name })),
             2..4 => {
                 let op = KvOp::Put {
                     key,
                     value: value.to_string(),
                 };
                 let value = Value::Int(value);
-                (op, About::Register(Op::Write { key: name, value }))
+                (op, Purpose::Register(Op::Write { key: name, value }))
             }
             4 => {
                 let from = value - 1 - draw(6) as i64;
@@ -280,13 +284,13 @@ impl Clients {
                     from: Value::Int(from),
                     to: Value::Int(value),
                 };
-                (op, About::Register(cas))
+                (op, Purpose::Register(cas))
             }
             5..7 => {
                 let list = draw(LISTS);
                 let append = Append {
                     list,
-                    fate: Answered::Unknown,
+                    outcome: AppendOutcome::Unknown,
                     is_repeated: false,
                 };
                 self.appends.insert(value, append);
@@ -294,16 +298,16 @@ impl Clients {
                     key: format!("list{list}"),
                     value: format!("{value} "),
                 };
-                (op, About::Append(value))
+                (op, Purpose::Append(value))
             }
             7..9 => {
                 let (op, request) = self.accounts.ask(draw);
-                (op, About::Accounts(request))
+                (op, Purpose::Accounts(request))
             }
             _ => {
                 let key = format!("fill{:04}", draw(2_000));
                 let value = "x".repeat(500 + draw(1_500) as usize);
-                (KvOp::Put { key, value }, About::Nothing)
+                (KvOp::Put { key, value }, Purpose::Nothing)
             }
         }
     }
@@ -340,15 +344,15 @@ impl Clients {
         }
         for (value, append) in &self.appends {
             let times = found.get(value).copied().unwrap_or(0);
-            let holds = match append.fate {
-                Answered::Acknowledged => times == 1,
-                Answered::Refused => times == 0,
-                Answered::Unknown => times <= 1,
+            let holds = match append.outcome {
+                AppendOutcome::Acknowledged => times == 1,
+                AppendOutcome::Refused => times == 0,
+                AppendOutcome::Unknown => times <= 1,
             };
             if !holds {
                 return Err(Violation(format!(
                     "append {value} to list{} was {:?} but its count in the list is {times}",
-                    append.list, append.fate
+                    append.list, append.outcome
                 )));
             }
         }

@@ -11,7 +11,7 @@ use strata::replica::{Input, Standing};
 use strata::types::{ServerId, ShardId};
 
 /// While faults are active, one snapshot job in this many crashes the server.
-const CRASH_IN_IMAGE_WORK: u64 = 12;
+const CRASH_IN_SNAPSHOT_JOB: u64 = 12;
 /// While faults are active, one log sync in this many crashes the server.
 const CRASH_IN_SYNC: u64 = 400;
 
@@ -19,17 +19,17 @@ const CRASH_IN_SYNC: u64 = 400;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Process {
     id: ServerId,
-    life: u64,
+    incarnation: u64,
 }
 
 /// Something that is delivered to a process.
 pub enum Arrival {
-    /// A Raft message, with its sender and the sender's [`Standing`] (cluster identity) at the time of sending.
+    /// A Raft message, with its sender and the sender's lineage and cluster id ([`Standing`]) when it was sent.
     Message(Process, ShardId, Standing, Message),
     /// A storage completion or a client request.
     Input(ShardId, Input),
     /// The snapshot thread has finished a job.
-    ImageWork,
+    SnapshotJob,
     /// An archive job is due.
     Archive(ShardId, Order),
 }
@@ -41,7 +41,7 @@ pub enum Event {
     Snapshot,
     Client(usize),
     /// An amount is transferred from one shard to another.
-    Purse,
+    CrossShardTransfer,
     Fault,
     /// The periodic faults of [`super::swarm`].
     SwarmFault,
@@ -59,11 +59,11 @@ pub enum Event {
         by: ServerId,
         server: ServerId,
     },
-    Mend,
+    Reconnect,
 }
 
 impl World {
-    pub(super) fn happen(&mut self, event: Event) -> Result<(), Violation> {
+    pub(super) fn dispatch(&mut self, event: Event) -> Result<(), Violation> {
         // Events for a paused server are postponed until it resumes.
         let server = match &event {
             Event::Tick(id) => Some(*id),
@@ -76,7 +76,7 @@ impl World {
                 self.schedule(until - self.now_ms, event);
                 return Ok(());
             }
-            self.tell_time(id)?;
+            self.tick_if_due(id)?;
         }
         match event {
             Event::Tick(id) => self.schedule(1, Event::Tick(id)),
@@ -87,16 +87,16 @@ impl World {
             }
             Event::Snapshot => self.order_snapshot(),
             Event::Client(client) => {
-                if !self.is_over && self.load.is_idle(client) {
+                if !self.clients_stopped && self.load.is_idle(client) {
                     self.ask(client);
                 }
                 self.schedule_within(1, 50, Event::Client(client));
             }
-            Event::Purse => {
+            Event::CrossShardTransfer => {
                 // Stop after healing, so that transfers in flight have time to arrive.
                 if !self.network.healed {
-                    self.ask_purses();
-                    self.schedule_within(1, 60, Event::Purse);
+                    self.request_cross_shard_transfer();
+                    self.schedule_within(1, 60, Event::CrossShardTransfer);
                 }
             }
             Event::Fault => {
@@ -109,7 +109,7 @@ impl World {
             Event::Depose(leader) => self.depose(leader),
             Event::Restart(id) => {
                 if !self.hosts[&id].is_running() {
-                    self.perhaps_rot(id);
+                    self.maybe_corrupt(id);
                     self.start(id)?;
                     for by in self.ids().into_iter().filter(|by| *by != id) {
                         for (by, server) in [(by, id), (id, by)] {
@@ -140,7 +140,7 @@ impl World {
                     self.step_all(by, || Input::Ended { server })?;
                 }
             }
-            Event::Mend => self.network.mend(),
+            Event::Reconnect => self.network.reconnect(),
         }
         Ok(())
     }
@@ -156,8 +156,8 @@ impl World {
                 {
                     return Ok(());
                 }
-                self.note(&[1, from.0, to.0, message.term().unwrap_or(0)]);
-                self.watch(from, to, &message);
+                self.hash_into_trace(&[1, from.0, to.0, message.term().unwrap_or(0)]);
+                self.record_transfer_coverage(from, to, &message);
                 let input = Input::Introduced {
                     from,
                     standing,
@@ -166,7 +166,7 @@ impl World {
                 self.step(to, shard, input)
             }
             Arrival::Input(shard, input) => self.take(to, shard, input),
-            Arrival::ImageWork => self.image_work(to),
+            Arrival::SnapshotJob => self.snapshot_job(to),
             Arrival::Archive(shard, order) => self.archive_work(to, shard, order),
         }
     }
@@ -175,8 +175,8 @@ impl World {
         let ids = self.ids();
         let rng = &mut self.rng;
         let mut draw = |below: u64| rng.next_u64() % below;
-        let asked = self.load.ask(client, &ids, self.now_ms, &mut draw);
-        let Some((server, ticket, request)) = asked else {
+        let next_request = self.load.ask(client, &ids, self.now_ms, &mut draw);
+        let Some((server, ticket, request)) = next_request else {
             return;
         };
         if !self.hosts[&server].is_running() {
@@ -187,22 +187,22 @@ impl World {
         }
         let delay = self.random(3);
         let input = Input::Request { ticket, request };
-        self.tell(delay, server, ShardId::default(), input);
+        self.schedule_input(delay, server, ShardId::default(), input);
     }
 
     /// Sends a cross-shard request to a random server. A server that is down never responds.
-    fn ask_purses(&mut self) {
+    fn request_cross_shard_transfer(&mut self) {
         let ids = self.ids();
         let to = ids[self.random(ids.len() as u64) as usize];
         let rng = &mut self.rng;
-        let (ticket, shard, op) = self.purses.ask(&mut |below| rng.next_u64() % below);
+        let (ticket, shard, op) = self.cross_shard.ask(&mut |below| rng.next_u64() % below);
         let request = Request {
             op,
             session: None,
             stale: false,
             timeout_ms: Some(1_500),
         };
-        self.tell(1, to, shard, Input::Request { ticket, request });
+        self.schedule_input(1, to, shard, Input::Request { ticket, request });
     }
 
     /// Passes the same input to all shards of a server.
@@ -217,7 +217,7 @@ impl World {
     }
 
     /// Delivers a clock tick if one is due. Like the real server, a host does this before it handles any other input.
-    fn tell_time(&mut self, id: ServerId) -> Result<(), Violation> {
+    fn tick_if_due(&mut self, id: ServerId) -> Result<(), Violation> {
         let host = self.hosts.get_mut(&id).expect("the server exists");
         let now_ms = host.clock(self.now_ms);
         if !host.is_running() || now_ms < host.ticked_ms + TICK_MS {
@@ -228,7 +228,13 @@ impl World {
     }
 
     /// Schedules an input for the replica of a shard.
-    pub(super) fn tell(&mut self, delay_ms: u64, to: ServerId, shard: ShardId, input: Input) {
+    pub(super) fn schedule_input(
+        &mut self,
+        delay_ms: u64,
+        to: ServerId,
+        shard: ShardId,
+        input: Input,
+    ) {
         self.post(delay_ms, to, Arrival::Input(shard, input));
     }
 
@@ -238,8 +244,8 @@ impl World {
     }
 
     pub(super) fn process(&self, id: ServerId) -> Process {
-        let life = self.hosts[&id].life;
-        Process { id, life }
+        let incarnation = self.hosts[&id].incarnation;
+        Process { id, incarnation }
     }
 
     /// Delivers an input. A storage completion may be interrupted by a crash.
@@ -251,25 +257,25 @@ impl World {
         self.step(id, shard, input)
     }
 
-    fn image_work(&mut self, id: ServerId) -> Result<(), Violation> {
-        let faulty = !self.network.healed && self.random(CRASH_IN_IMAGE_WORK) == 0;
-        let dangerous = self.hosts[&id].image_work().filter(|_| faulty);
+    fn snapshot_job(&mut self, id: ServerId) -> Result<(), Violation> {
+        let faulty = !self.network.healed && self.random(CRASH_IN_SNAPSHOT_JOB) == 0;
+        let dangerous = self.hosts[&id].snapshot_job().filter(|_| faulty);
         if let Some(name) = dangerous {
             self.fail_disk_within(id, 14, name);
         }
         let coverage = &mut self.report.coverage;
         let host = self.hosts.get_mut(&id).expect("the server exists");
-        match host.finish_image_work(coverage) {
+        match host.finish_snapshot_job(coverage) {
             Ok(Some((shard, input, next))) => {
                 if dangerous.is_some() {
                     host.fail_disk(None);
                 }
                 if let Some(takes_ms) = next {
-                    self.post(takes_ms, id, Arrival::ImageWork);
+                    self.post(takes_ms, id, Arrival::SnapshotJob);
                 }
                 // The result is delivered with a delay, so the server may crash first.
                 let delay = 1 + self.random(10);
-                self.tell(delay, id, shard, input);
+                self.schedule_input(delay, id, shard, input);
                 Ok(())
             }
             Ok(None) => Ok(()),

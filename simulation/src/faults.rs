@@ -27,7 +27,7 @@ impl World {
                 self.report.coverage.count("kill");
                 let ran = self.hosts[&one].is_running();
                 self.stop(one, false);
-                if ran && !self.hosts[&one].is_rotten() {
+                if ran && !self.hosts[&one].is_corrupt() {
                     self.report.coverage.count("misuse");
                     self.hosts[&one].try_misuse()?;
                 }
@@ -43,12 +43,12 @@ impl World {
                 if leader == Some(one) && self.random(2) == 0 {
                     self.suspect(one, true);
                 }
-                self.schedule_within(50, 4_000, Event::Mend);
+                self.schedule_within(50, 4_000, Event::Reconnect);
             }
             5 => {
                 self.report.coverage.count("partition");
-                self.network.divide(&ids, &mut self.rng);
-                self.schedule_within(50, 1_500, Event::Mend);
+                self.network.partition(&ids, &mut self.rng);
+                self.schedule_within(50, 1_500, Event::Reconnect);
             }
             6 => {
                 self.report.coverage.count("crash-of-all");
@@ -96,7 +96,7 @@ impl World {
         let change = match (spare, members.voters.contains(&one)) {
             (Some(spare), _) if members.learners.is_empty() && self.random(4) == 0 => {
                 self.report.coverage.count("learner-added");
-                self.perhaps_wipe(spare)?;
+                self.maybe_wipe(spare)?;
                 Change::AddLearner {
                     id: spare,
                     address: None,
@@ -104,7 +104,7 @@ impl World {
             }
             (Some(spare), true) if self.random(2) == 0 => {
                 self.report.coverage.count("member-replaced");
-                self.perhaps_wipe(spare)?;
+                self.maybe_wipe(spare)?;
                 Change::Replace {
                     remove: one,
                     add: spare,
@@ -113,7 +113,7 @@ impl World {
             }
             (Some(spare), _) if members.voters.len() < 4 => {
                 self.report.coverage.count("member-added");
-                self.perhaps_wipe(spare)?;
+                self.maybe_wipe(spare)?;
                 Change::Add {
                     id: spare,
                     address: None,
@@ -129,7 +129,7 @@ impl World {
     }
 
     /// May wipe a server before it rejoins, if no replica still considers it a member.
-    fn perhaps_wipe(&mut self, id: ServerId) -> Result<(), Violation> {
+    fn maybe_wipe(&mut self, id: ServerId) -> Result<(), Violation> {
         let out = self.hosts.values().all(|host| {
             host.replica()
                 .is_none_or(|replica| !replica.raft().recipients().contains(&id))

@@ -1,8 +1,8 @@
 //! The end of a run: all faults are healed, the cluster must make progress, and its final state is checked.
 
+use super::cross_shard::CrossShardTransfers;
 use super::invariants::Violation;
 use super::load::Load;
-use super::purses::Purses;
 use super::world::World;
 use std::collections::BTreeSet;
 use strata::replica::Input;
@@ -28,7 +28,7 @@ impl World {
         self.load.wind_up();
         self.settle("the final requests did not complete", |load| load.is_done())?;
         self.report.acknowledged = self.load.acknowledged();
-        self.is_over = true;
+        self.clients_stopped = true;
         let end = self.now_ms + self.options.heal_ms;
         self.until(end, |world| world.is_archived() && world.agree())?;
         if !self.is_archived() {
@@ -50,15 +50,15 @@ impl World {
     /// entry prompts the leader, whose log may be empty.
     fn recover_while_idle(&mut self) -> Result<(), Violation> {
         self.report.coverage.count("idle-recovery");
-        self.is_over = true;
+        self.clients_stopped = true;
         self.until(self.now_ms + IDLE_MS, |_| false)?;
         for id in self.ids() {
-            self.tell(0, id, ShardId::default(), Input::Checkpoint);
+            self.schedule_input(0, id, ShardId::default(), Input::Checkpoint);
         }
         self.until(self.now_ms + IDLE_MS, |_| false)?;
         self.heal()?;
         self.settle("the servers of an idle cluster did not catch up", |_| true)?;
-        self.is_over = false;
+        self.clients_stopped = false;
         Ok(())
     }
 
@@ -101,10 +101,10 @@ impl World {
             };
             states.push(*machine);
         }
-        Purses::check(&states)?;
+        CrossShardTransfers::check(&states)?;
         self.report
             .coverage
-            .add_to("between-shards", self.purses.moved);
+            .add_to("between-shards", self.cross_shard.moved);
         let verdict = self.load.judge(states[0]);
         self.report.undecided = verdict.is_none();
         verdict.unwrap_or(Ok(()))
@@ -112,7 +112,7 @@ impl World {
 
     pub(super) fn heal(&mut self) -> Result<(), Violation> {
         self.network.healed = true;
-        self.network.mend();
+        self.network.reconnect();
         for id in self.ids() {
             let host = self.host(id);
             host.fail_disk(None);

@@ -29,7 +29,7 @@ use strata::types::{ClusterId, ServerId, ShardId};
 pub const TICK_MS: u64 = 10;
 const ELECTION_TICKS: u32 = 20;
 /// Every this many batches of a shard, the shards that prevent log truncation are asked to checkpoint.
-const ASK_EVERY: u64 = 16;
+const RELEASE_LOG_EVERY: u64 = 16;
 /// A lease lasts an election timeout, minus the possible clock drift in that time and a safety margin.
 const LEASE_MS: u64 = ELECTION_TICKS as u64 * TICK_MS * 3 / 4;
 
@@ -51,11 +51,11 @@ pub struct Host {
     captures: Vec<Captures>,
     /// The job queue of the snapshot thread, which writes checkpoints and installs snapshots. The first job is in
     /// progress.
-    images: VecDeque<(ShardId, Effect)>,
+    snapshot_jobs: VecDeque<(ShardId, Effect)>,
     /// Whether a checkpoint has been committed but the log has not been truncated yet.
     committed: bool,
     /// Number of starts. Events for an earlier incarnation are dropped.
-    pub life: u64,
+    pub incarnation: u64,
     /// The clock drift, in parts per thousand.
     pub drift: i64,
     /// The local time of the last tick.
@@ -63,18 +63,18 @@ pub struct Host {
     /// The server is paused until this time.
     pub paused_until: u64,
     /// A checkpoint file with a flipped bit.
-    pub(super) rotten: Option<String>,
+    pub(super) corrupt_file: Option<String>,
 }
 
 /// The effects of one step, which the simulation must deliver.
 #[derive(Default)]
-pub struct Consequences {
+pub struct StepEffects {
     pub send: Vec<(ServerId, Message)>,
     /// Inputs from storage or from another shard, each with its delay in milliseconds and its target shard.
     pub later: Vec<(u64, ShardId, Input)>,
     pub answers: Vec<(Ticket, Result<Answer, ApiError>)>,
     /// The duration in milliseconds of a job that the snapshot thread has started.
-    pub image_work: Option<u64>,
+    pub snapshot_job: Option<u64>,
     pub archive: Vec<(ShardId, Order)>,
     /// Requests a global snapshot with a higher number than this one.
     pub snapshot_after: Option<u64>,
@@ -170,13 +170,13 @@ impl Host {
             checkpoints: Vec::new(),
             rests: Vec::new(),
             captures: Vec::new(),
-            images: VecDeque::new(),
+            snapshot_jobs: VecDeque::new(),
             committed: false,
-            life: 0,
+            incarnation: 0,
             drift: 0,
             ticked_ms: 0,
             paused_until: 0,
-            rotten: None,
+            corrupt_file: None,
         }
     }
 
@@ -184,14 +184,14 @@ impl Host {
     /// derives the boot number from the time, so that a server that lost its disk does not mistake its old commands for
     /// new ones.
     pub fn start(&mut self, now_ms: u64) -> Result<u64, HostError> {
-        self.life += 1;
+        self.incarnation += 1;
         let policy = Policy::default();
         let disk = Arc::new(self.disk.clone());
         let (id, layout) = (self.config.raft.id, &self.layout);
         let opened = store::open_shards_as(id, layout, disk, self.segments, now_ms + 1, policy, 1)?;
         // Every second start loads the state lazily. So does a corrupt server, because an eager load would reject its
         // state.
-        let later = self.life.is_multiple_of(2) || self.is_rotten();
+        let later = self.incarnation.is_multiple_of(2) || self.is_corrupt();
         let recovered = if later {
             opened.load_shards_later(self.config.memory)?
         } else {
@@ -201,12 +201,12 @@ impl Host {
         self.log = Some(recovered.log);
         self.checkpoints.clear();
         self.captures = layout.all().map(|_| Captures::default()).collect();
-        self.images.clear();
+        self.snapshot_jobs.clear();
         self.committed = false;
         let mut replicas = Vec::new();
         for (shard, recovered) in layout.all().zip(recovered.shards) {
             let mut config = self.config.clone();
-            config.raft.seed ^= (self.life << 32) ^ (u64::from(shard.0) << 16);
+            config.raft.seed ^= (self.incarnation << 32) ^ (u64::from(shard.0) << 16);
             config.shard = (layout.shards() > 1).then_some(shard);
             if shard.0 > 0 {
                 config.raft.cluster = None;
@@ -291,7 +291,7 @@ impl Host {
     /// Replaces the disk with an empty one. From then on, the server waits to be added to the cluster.
     pub fn wipe(&mut self) {
         self.disk = SimDisk::new();
-        self.rotten = None;
+        self.corrupt_file = None;
         self.config.raft.members.clear();
     }
 
@@ -302,7 +302,7 @@ impl Host {
     }
 
     /// Steps the replica and performs its storage effects. Completions are delivered later, so a crash may come first.
-    pub fn step(&mut self, shard: ShardId, input: Input) -> Result<Consequences, HostError> {
+    pub fn step(&mut self, shard: ShardId, input: Input) -> Result<StepEffects, HostError> {
         if matches!(input, Input::Stored { .. })
             && let Some(log) = &mut self.log
         {
@@ -320,7 +320,7 @@ impl Host {
             effects.extend(replica.step(follows)?);
         }
         effects.extend(replica.checkpoint_if_due());
-        let mut outcome = Consequences::default();
+        let mut outcome = StepEffects::default();
         if was_sound && replica.broken().is_some() {
             outcome.coverage.count("state-lost");
         }
@@ -334,20 +334,20 @@ impl Host {
         &mut self,
         shard: ShardId,
         effect: Effect,
-        outcome: &mut Consequences,
+        outcome: &mut StepEffects,
     ) -> Result<(), StoreError> {
         let captures = &mut self.captures[shard.place()];
         let log = self.log.as_mut().expect("a running host has a log");
         match effect {
             Effect::Named(cluster) => {
                 let others = self.layout.all();
-                let told = others.map(|shard| (0, shard, Input::Named(cluster)));
-                outcome.later.extend(told);
+                let inputs = others.map(|shard| (0, shard, Input::Named(cluster)));
+                outcome.later.extend(inputs);
             }
             Effect::Snapshot(number) => {
                 let all = self.layout.all();
-                let told = all.map(|shard| (0, shard, Input::Snapshot(number)));
-                outcome.later.extend(told);
+                let inputs = all.map(|shard| (0, shard, Input::Snapshot(number)));
+                outcome.later.extend(inputs);
             }
             Effect::BeginSnapshot { after } => {
                 outcome.coverage.count("snapshot-for-archive");
@@ -367,7 +367,7 @@ impl Host {
                 }
                 let sequence = batch.sequence;
                 outcome.later.push((2, shard, Input::Stored { sequence }));
-                if sequence % ASK_EVERY == 0 {
+                if sequence % RELEASE_LOG_EVERY == 0 {
                     for shard in log.held_up_by() {
                         outcome.coverage.count("log-held-up");
                         let worth = log.bytes() / 2;
@@ -389,9 +389,9 @@ impl Host {
                 outcome.coverage.add_to("truncation", removed);
             }
             Effect::HoldCapture { .. } | Effect::KeepCaptures(_) | Effect::ReadChunk(_) => {
-                let answer = images::read(captures, effect);
-                let answer = answer.map(|answer| (1, shard, answer));
-                outcome.later.extend(answer);
+                let response = images::read(captures, effect);
+                let response = response.map(|response| (1, shard, response));
+                outcome.later.extend(response);
             }
             Effect::WriteCheckpoint { .. } | Effect::Stage(_) | Effect::Install { .. } => {
                 let machine = self.replicas[shard.place()].machine();
@@ -400,9 +400,9 @@ impl Host {
                 {
                     outcome.coverage.count("cold-pages");
                 }
-                self.images.push_back((shard, effect));
-                if self.images.len() == 1 {
-                    outcome.image_work = self.next_takes_ms();
+                self.snapshot_jobs.push_back((shard, effect));
+                if self.snapshot_jobs.len() == 1 {
+                    outcome.snapshot_job = self.next_takes_ms();
                 }
             }
         }
@@ -410,12 +410,12 @@ impl Host {
     }
 
     pub fn writes_checkpoint(&self) -> bool {
-        self.image_work() == Some("crash-in-checkpoint")
+        self.snapshot_job() == Some("crash-in-checkpoint")
     }
 
     /// Returns the coverage path for a crash during the snapshot thread's current job, if that crash is interesting.
-    pub fn image_work(&self) -> Option<&'static str> {
-        match &self.images.front()?.1 {
+    pub fn snapshot_job(&self) -> Option<&'static str> {
+        match &self.snapshot_jobs.front()?.1 {
             Effect::WriteCheckpoint { .. } => Some("crash-in-checkpoint"),
             Effect::Install { .. } => Some("crash-in-install"),
             _ => None,
@@ -424,7 +424,7 @@ impl Host {
 
     /// Returns the duration of the snapshot thread's next job, if there is one.
     fn next_takes_ms(&self) -> Option<u64> {
-        let (_, effect) = self.images.front()?;
+        let (_, effect) = self.snapshot_jobs.front()?;
         Some(match effect {
             Effect::WriteCheckpoint { .. } => 40,
             Effect::Install { .. } => 15,
@@ -433,11 +433,11 @@ impl Host {
     }
 
     /// Completes the snapshot thread's current job. Returns its result and the duration of the next job.
-    pub fn finish_image_work(
+    pub fn finish_snapshot_job(
         &mut self,
         coverage: &mut Coverage,
     ) -> Result<Option<(ShardId, Input, Option<u64>)>, HostError> {
-        let Some((shard, effect)) = self.images.pop_front() else {
+        let Some((shard, effect)) = self.snapshot_jobs.pop_front() else {
             return Ok(None);
         };
         let checkpoints = &mut self.checkpoints[shard.place()];

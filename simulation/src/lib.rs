@@ -25,6 +25,7 @@ mod archive;
 pub mod campaign;
 mod clients;
 mod coverage;
+mod cross_shard;
 mod events;
 mod faults;
 mod finish;
@@ -35,7 +36,6 @@ mod losses;
 mod misuse;
 mod network;
 mod options;
-mod purses;
 mod rot;
 mod swarm;
 mod world;
@@ -71,7 +71,7 @@ pub fn run(seed: u64, options: &Options) -> Report {
 /// Simulates one seed with the given clients.
 pub fn run_with(seed: u64, options: &Options, load: Box<dyn Load>) -> Report {
     let mut world = World::new(seed, options.clone(), load);
-    let result = world.play().and_then(|()| world.play_losses());
+    let result = world.play().and_then(|()| world.run_losses());
     let mut report = world.report;
     report.simulated_ms = world.now_ms;
     report.violation = result.err();

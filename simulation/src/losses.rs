@@ -18,31 +18,31 @@ use strata::replica::{Admin, Ticket};
 use strata::types::ServerId;
 
 /// Interval at which an operator retries a request.
-const AGAIN_MS: u64 = 300;
+const RETRY_MS: u64 = 300;
 /// The server that should be the leader at the end. If a server joins without data, it is this one.
 const NEWCOMER: ServerId = ServerId(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Procedure {
     Three,
     Five,
     /// One of three servers starts with an empty disk.
     Late,
     /// Like `Late`, but the third server first tries a data directory restored from the archive of the other two.
-    Stranger,
+    ForeignLineage,
     /// One server is restored, and two are added.
     One,
     Replaced,
 }
 
 /// All restore procedures. The last two change the membership, which sharded clusters do not do here.
-const WAYS: [Way; 6] = [
-    Way::Three,
-    Way::Five,
-    Way::Late,
-    Way::Stranger,
-    Way::One,
-    Way::Replaced,
+const PROCEDURES: [Procedure; 6] = [
+    Procedure::Three,
+    Procedure::Five,
+    Procedure::Late,
+    Procedure::ForeignLineage,
+    Procedure::One,
+    Procedure::Replaced,
 ];
 
 /// A client that writes a new key each time, without waiting for responses.
@@ -90,10 +90,10 @@ impl Load for Writes {
 
     fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, _now_ms: u64) {
         // Higher tickets belong to admin requests.
-        let answer = result.ok().filter(|_| ticket <= self.last);
+        let response = result.ok().filter(|_| ticket <= self.last);
         self.acknowledged
             .borrow_mut()
-            .extend(answer.map(|answer| (ticket, answer)));
+            .extend(response.map(|response| (ticket, response)));
     }
 
     fn server_gone(&mut self, _server: ServerId, _now_ms: u64) {}
@@ -117,24 +117,25 @@ impl Load for Writes {
 }
 
 impl World {
-    pub(super) fn play_losses(&mut self) -> Result<(), Violation> {
+    pub(super) fn run_losses(&mut self) -> Result<(), Violation> {
         let acknowledged = Rc::new(RefCell::new(BTreeMap::new()));
         self.load = Box::new(Writes {
             last: 0,
             acknowledged: acknowledged.clone(),
         });
         if self.options.losses > 0 && self.options.shards > 1 {
-            self.insist("no snapshot of all shards is archived", None, |world| {
+            self.run_until_true("no snapshot of all shards is archived", None, |world| {
                 world.archive.claimed_snapshot() > 0
             })?;
         }
         for round in 1..=self.options.losses {
-            let way = WAYS[self.random(if self.options.shards > 1 { 4 } else { 6 }) as usize];
+            let procedure =
+                PROCEDURES[self.random(if self.options.shards > 1 { 4 } else { 6 }) as usize];
             let played = self
-                .come_back(way)
-                .and_then(|()| self.judge_loss(&acknowledged));
+                .restore_cluster(procedure)
+                .and_then(|()| self.check_restore(&acknowledged));
             played.map_err(|Violation(why)| {
-                Violation(format!("after loss {round} ({way:?}): {why}"))
+                Violation(format!("after loss {round} ({procedure:?}): {why}"))
             })?;
             self.report.coverage.count("all-lost");
         }
@@ -142,7 +143,7 @@ impl World {
     }
 
     /// Checks what a restore would recover if all servers were lost now.
-    fn judge_loss(
+    fn check_restore(
         &mut self,
         acknowledged: &RefCell<BTreeMap<Ticket, Answer>>,
     ) -> Result<(), Violation> {
@@ -150,18 +151,18 @@ impl World {
         let back = self.archive.restored().map_err(Violation)?;
         acknowledged
             .borrow_mut()
-            .retain(|_, answer| answer.index <= back.restored.index);
+            .retain(|_, response| response.index <= back.restored.index);
         self.load.judge(&back.machines[0]).unwrap_or(Ok(()))
     }
 
-    fn come_back(&mut self, way: Way) -> Result<(), Violation> {
-        let (servers, voters, restored): (u64, &[u64], &[u64]) = match way {
-            Way::Three => (3, &[1, 2, 3], &[1, 2, 3]),
-            Way::Five => (5, &[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]),
-            Way::Late => (3, &[1, 2, 3], &[1, 2]),
-            Way::Stranger => (2, &[1, 2, 3], &[1, 2]),
-            Way::One => (3, &[1], &[1]),
-            Way::Replaced => (4, &[1, 2, 4], &[1, 2, 4]),
+    fn restore_cluster(&mut self, procedure: Procedure) -> Result<(), Violation> {
+        let (servers, voters, restored): (u64, &[u64], &[u64]) = match procedure {
+            Procedure::Three => (3, &[1, 2, 3], &[1, 2, 3]),
+            Procedure::Five => (5, &[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]),
+            Procedure::Late => (3, &[1, 2, 3], &[1, 2]),
+            Procedure::ForeignLineage => (2, &[1, 2, 3], &[1, 2]),
+            Procedure::One => (3, &[1], &[1]),
+            Procedure::Replaced => (4, &[1, 2, 4], &[1, 2, 4]),
         };
         let voters: BTreeSet<ServerId> = voters.iter().copied().map(ServerId).collect();
         self.lose_everything();
@@ -174,14 +175,14 @@ impl World {
         self.start_all()?;
         self.pass(500, 1_000)?;
         self.heal()?;
-        match way {
-            Way::Stranger => self.try_stranger(&voters)?,
-            Way::One => {
+        match procedure {
+            Procedure::ForeignLineage => self.try_foreign_lineage(&voters)?,
+            Procedure::One => {
                 for id in [ServerId(2), NEWCOMER] {
-                    self.bring_in(id, Change::Add { id, address: None })?;
+                    self.add_member(id, Change::Add { id, address: None })?;
                 }
             }
-            Way::Replaced => self.bring_in(
+            Procedure::Replaced => self.add_member(
                 NEWCOMER,
                 Change::Replace {
                     remove: ServerId(4),
@@ -189,13 +190,13 @@ impl World {
                     address: None,
                 },
             )?,
-            Way::Three | Way::Five | Way::Late => {}
+            Procedure::Three | Procedure::Five | Procedure::Late => {}
         }
-        self.insist("the servers did not converge", None, Self::agree)?;
+        self.run_until_true("the servers did not converge", None, Self::agree)?;
         // A sharded cluster balances its leaders automatically.
         if self.options.shards == 1 {
             let hand_over = Some(Admin::Transfer(Some(NEWCOMER)));
-            self.insist(
+            self.run_until_true(
                 "the new server did not become the leader",
                 hand_over,
                 |world| world.leader() == Some(NEWCOMER),
@@ -227,9 +228,9 @@ impl World {
 
     /// Starts a server from a different lineage. Its log ends with a higher term, so it would win the election after
     /// the others restart.
-    fn try_stranger(&mut self, voters: &BTreeSet<ServerId>) -> Result<(), Violation> {
+    fn try_foreign_lineage(&mut self, voters: &BTreeSet<ServerId>) -> Result<(), Violation> {
         self.await_archived()?;
-        self.stranger = Some(NEWCOMER);
+        self.foreign_server = Some(NEWCOMER);
         self.set_up(NEWCOMER, Some(voters))?;
         for id in self.ids() {
             self.stop(id, false);
@@ -238,12 +239,12 @@ impl World {
         self.pass(500, 500)?;
         self.stop(NEWCOMER, false);
         self.host(NEWCOMER).wipe();
-        self.stranger = None;
+        self.foreign_server = None;
         self.start(NEWCOMER)
     }
 
-    fn bring_in(&mut self, id: ServerId, change: Change) -> Result<(), Violation> {
-        self.insist(
+    fn add_member(&mut self, id: ServerId, change: Change) -> Result<(), Violation> {
+        self.run_until_true(
             "a server was not added",
             Some(Admin::Change(change)),
             |world| {
@@ -257,7 +258,7 @@ impl World {
     /// Runs until more writes have been acknowledged and the leaders report them as archived.
     fn await_archived(&mut self) -> Result<(), Violation> {
         let more = self.load.acknowledged() + 5;
-        self.insist("no writes were acknowledged", None, |world| {
+        self.run_until_true("no writes were acknowledged", None, |world| {
             world.load.acknowledged() >= more
         })?;
         let replicas = self.hosts.values().filter_map(Host::replica);
@@ -265,18 +266,18 @@ impl World {
             .map(|replica| replica.machine().applied())
             .fold(0, u64::max);
         let now_ms = self.now_ms;
-        self.insist("the writes were not archived", None, |world| {
+        self.run_until_true("the writes were not archived", None, |world| {
             world.archive.claimed >= applied || world.archive.claimed_snapshot() > now_ms
         })
     }
 
-    fn pass(&mut self, least_ms: u64, spread_ms: u64) -> Result<(), Violation> {
-        let end = self.now_ms + least_ms + self.random(spread_ms);
+    fn pass(&mut self, min_ms: u64, spread_ms: u64) -> Result<(), Violation> {
+        let end = self.now_ms + min_ms + self.random(spread_ms);
         self.until(end, |_| false)
     }
 
     /// Runs until a condition holds, repeating an admin request to the leader in the meantime.
-    fn insist(
+    fn run_until_true(
         &mut self,
         otherwise: &str,
         order: Option<Admin>,
@@ -290,7 +291,7 @@ impl World {
             if let Some(order) = &order {
                 self.admin(order.clone())?;
             }
-            self.until(self.now_ms + AGAIN_MS, &holds)?;
+            self.until(self.now_ms + RETRY_MS, &holds)?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use strata::raft::{AppendResult, Message};
 use strata::types::ServerId;
 
 /// Maximum number of messages per simulated second between all servers. More is reported as a message storm.
-pub const STORM: u64 = 20_000;
+pub const MAX_MESSAGES_PER_SECOND: u64 = 20_000;
 
 /// The kinds of messages that a filter can drop.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,7 +75,7 @@ impl Network {
                 .is_some_and(|kind| drops(from, kind) || drops(to, kind))
     }
 
-    pub fn mend(&mut self) {
+    pub fn reconnect(&mut self) {
         self.cut.clear();
     }
 
@@ -92,7 +92,7 @@ impl Network {
     }
 
     /// Partitions the servers into two random groups.
-    pub fn divide(&mut self, servers: &[ServerId], rng: &mut Pcg64Mcg) {
+    pub fn partition(&mut self, servers: &[ServerId], rng: &mut Pcg64Mcg) {
         let side: BTreeSet<ServerId> = servers
             .iter()
             .copied()

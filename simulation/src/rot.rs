@@ -8,7 +8,7 @@ use strata::checkpoint::file::Reader;
 use strata::types::ServerId;
 
 /// One restart in this many has bit rot.
-const ROT: u64 = 12;
+const ROT_ONE_IN: u64 = 12;
 
 impl Host {
     /// Flips a bit in the first shard's checkpoint, and returns the file's name. Returns `None` if startup would detect
@@ -29,8 +29,8 @@ impl Host {
     }
 
     /// Returns whether the corrupt file still exists, or a replica's state is corrupt because of it.
-    pub fn is_rotten(&self) -> bool {
-        let file = self.rotten.as_ref();
+    pub fn is_corrupt(&self) -> bool {
+        let file = self.corrupt_file.as_ref();
         let is_there = file.is_some_and(|name| strata::disk::Disk::open(&self.disk, name).is_ok());
         is_there
             || self
@@ -43,15 +43,15 @@ impl Host {
 impl World {
     /// Occasionally corrupts a server, but only if no other is corrupt: two servers that lose their state may have held
     /// the last copies of an entry. A restored cluster is exempt, because it may have a single server.
-    pub(super) fn perhaps_rot(&mut self, id: ServerId) {
-        let is_sound = !self.hosts.values().any(Host::is_rotten);
-        if self.network.healed || self.is_restored || !is_sound || self.random(ROT) > 0 {
+    pub(super) fn maybe_corrupt(&mut self, id: ServerId) {
+        let is_sound = !self.hosts.values().any(Host::is_corrupt);
+        if self.network.healed || self.is_restored || !is_sound || self.random(ROT_ONE_IN) > 0 {
             return;
         }
         let random = self.random(u64::MAX);
         let host = self.host(id);
-        host.rotten = host.rot(random);
-        if host.rotten.is_some() {
+        host.corrupt_file = host.rot(random);
+        if host.corrupt_file.is_some() {
             self.report.coverage.count("bit-rot");
         }
     }

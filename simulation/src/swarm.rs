@@ -116,9 +116,9 @@ impl World {
             return;
         }
         self.report.coverage.count("leader-deposed");
-        self.network.mend();
+        self.network.reconnect();
         self.network.isolate(leader, &self.ids(), true, true);
-        self.schedule_within(200, 1_000, Event::Mend);
+        self.schedule_within(200, 1_000, Event::Reconnect);
         if self.random(2) == 0 {
             self.suspect(leader, true);
         }
@@ -134,7 +134,7 @@ impl World {
                 timeout_ms: Some(BURST_TIMEOUT_MS),
             };
             let ticket = self.operator_ticket();
-            self.tell(
+            self.schedule_input(
                 0,
                 leader,
                 ShardId::default(),

@@ -2,13 +2,13 @@
 
 use super::Report;
 use super::archive::Archive;
+use super::cross_shard::{self, CrossShardTransfers};
 use super::events::{Arrival, Event};
 use super::host::Host;
 use super::invariants::{Cuts, Invariants, Violation};
 use super::load::Load;
-use super::network::{Network, STORM};
+use super::network::{MAX_MESSAGES_PER_SECOND, Network};
 use super::options::Options;
-use super::purses::{self, Purses};
 use super::swarm::Swarm;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -30,8 +30,8 @@ pub struct World {
     pub(super) archive: Archive,
     pub(super) load: Box<dyn Load>,
     /// Whether the clients have stopped sending requests.
-    pub(super) is_over: bool,
-    pub(super) purses: Purses,
+    pub(super) clients_stopped: bool,
+    pub(super) cross_shard: CrossShardTransfers,
     /// The invariant checker of each shard.
     invariants: Vec<Invariants>,
     cuts: Cuts,
@@ -44,7 +44,7 @@ pub struct World {
     /// Whether the cluster was restored from the archive.
     pub(super) is_restored: bool,
     /// A server with data from another lineage, which is exempt from the invariants.
-    pub(super) stranger: Option<ServerId>,
+    pub(super) foreign_server: Option<ServerId>,
 }
 
 impl World {
@@ -71,8 +71,8 @@ impl World {
             network: Network::default(),
             archive: Archive::new(seed, options.shards),
             load,
-            is_over: false,
-            purses: Purses::new(options.shards),
+            clients_stopped: false,
+            cross_shard: CrossShardTransfers::new(options.shards),
             invariants: (0..options.shards).map(|_| Invariants::default()).collect(),
             cuts: Cuts::default(),
             report: Report {
@@ -83,7 +83,7 @@ impl World {
             transfers: BTreeMap::new(),
             recorded_transfers: BTreeMap::new(),
             is_restored: false,
-            stranger: None,
+            foreign_server: None,
             options,
         }
     }
@@ -107,7 +107,7 @@ impl World {
         self.transfers.clear();
         self.invariants.fill_with(Invariants::default);
         self.cuts = Cuts::default();
-        (self.is_restored, self.is_over) = (true, false);
+        (self.is_restored, self.clients_stopped) = (true, false);
     }
 
     /// Starts all servers and clients.
@@ -119,7 +119,7 @@ impl World {
             self.schedule(50 + client as u64, Event::Client(client));
         }
         if self.options.shards > 1 {
-            self.schedule(60, Event::Purse);
+            self.schedule(60, Event::CrossShardTransfer);
             self.schedule(400, Event::Snapshot);
         }
         Ok(())
@@ -143,7 +143,7 @@ impl World {
             self.now_ms = time;
             self.report.events += 1;
             let event = next.remove();
-            self.happen(event)?;
+            self.dispatch(event)?;
         }
         Ok(())
     }
@@ -154,7 +154,7 @@ impl World {
         let coverage = &mut self.report.coverage;
         let host = self.hosts.get_mut(&id).expect("the server exists");
         if host.stop(power, seed, coverage) {
-            self.note(&[2, id.0]);
+            self.hash_into_trace(&[2, id.0]);
             self.load.server_gone(id, self.now_ms);
             // Peers do not notice a power loss, because a machine without power does not refuse connections.
             if !power {
@@ -194,7 +194,7 @@ impl World {
             }
             Err(error) => return Err(Violation(format!("{id} failed to restart: {error}"))),
         };
-        let first_start = host.life == 1;
+        let first_start = host.incarnation == 1;
         let waits = |replica: &Replica| replica.machine().has_waiting();
         if host.replicas.iter().any(waits) {
             self.report.coverage.count("waits-for-part");
@@ -202,7 +202,7 @@ impl World {
         if torn > 0 {
             self.report.coverage.count("torn-tail");
         }
-        self.note(&[3, id.0]);
+        self.hash_into_trace(&[3, id.0]);
         for invariants in &mut self.invariants {
             invariants.started(id);
         }
@@ -243,10 +243,10 @@ impl World {
         }
         for (delay_ms, shard, input) in outcome.later {
             let delay = delay_ms + self.random(8) + self.extra_delay_ms(&input);
-            self.tell(delay, id, shard, input);
+            self.schedule_input(delay, id, shard, input);
         }
-        if let Some(takes_ms) = outcome.image_work {
-            self.post(takes_ms, id, Arrival::ImageWork);
+        if let Some(takes_ms) = outcome.snapshot_job {
+            self.post(takes_ms, id, Arrival::SnapshotJob);
         }
         for (shard, order) in outcome.archive {
             self.order(id, shard, order);
@@ -258,15 +258,17 @@ impl World {
             self.note_archive(id, shard);
         }
         for (ticket, result) in outcome.answers {
-            self.note(&[4, ticket, u64::from(result.is_ok())]);
-            let served = result.as_ref().ok().map(|answer| answer.index);
+            self.hash_into_trace(&[4, ticket, u64::from(result.is_ok())]);
+            let served = result.as_ref().ok().map(|response| response.index);
             self.invariants[shard.place()].check_response(id, ticket, served)?;
             match ticket {
-                purses::TICKETS..purses::OTHERS => self.purses.answered(ticket, &result),
+                cross_shard::TICKETS..cross_shard::ADMIN_TICKETS => {
+                    self.cross_shard.answered(ticket, &result)
+                }
                 _ => self.load.answered(ticket, result, self.now_ms),
             }
         }
-        if ticked && self.stranger != Some(id) {
+        if ticked && self.foreign_server != Some(id) {
             let raft = self.hosts[&id].replicas[shard.place()].raft();
             self.invariants[shard.place()].check_lease(raft)?;
         }
@@ -274,7 +276,7 @@ impl World {
     }
 
     fn check(&mut self, id: ServerId) -> Result<(), Violation> {
-        if self.stranger == Some(id) {
+        if self.foreign_server == Some(id) {
             return Ok(());
         }
         let host = self.hosts.get_mut(&id).expect("the server exists");
@@ -309,14 +311,14 @@ impl World {
             return Ok(());
         }
         let standing = self.hosts[&from].replicas[shard.place()].standing();
-        if self.stranger != Some(from) {
+        if self.foreign_server != Some(from) {
             self.invariants[shard.place()].sent(from, to, &message);
         }
         self.replay_snapshot(from, to, shard, standing, &message);
         let delays = self.network.send(self.now_ms, &mut self.rng);
-        if self.network.sent > STORM {
+        if self.network.sent > MAX_MESSAGES_PER_SECOND {
             return Err(Violation(format!(
-                "more than {STORM} messages within a second; the last one was from {from} to {to}: {message:?}"
+                "more than {MAX_MESSAGES_PER_SECOND} messages within a second; the last one was from {from} to {to}: {message:?}"
             )));
         }
         match delays.len() {
@@ -332,7 +334,12 @@ impl World {
     }
 
     /// Records coverage for snapshot transfers.
-    pub(super) fn watch(&mut self, from: ServerId, to: ServerId, message: &Message) {
+    pub(super) fn record_transfer_coverage(
+        &mut self,
+        from: ServerId,
+        to: ServerId,
+        message: &Message,
+    ) {
         match message {
             Message::Offer { .. } if self.hosts[&to].writes_checkpoint() => {
                 self.report.coverage.count("offer-during-checkpoint");
@@ -385,12 +392,12 @@ impl World {
     }
 
     /// Schedules an event after a minimum delay plus a random part of `spread_ms`.
-    pub fn schedule_within(&mut self, least_ms: u64, spread_ms: u64, event: Event) {
-        let delay = least_ms + self.random(spread_ms);
+    pub fn schedule_within(&mut self, min_ms: u64, spread_ms: u64, event: Event) {
+        let delay = min_ms + self.random(spread_ms);
         self.schedule(delay, event);
     }
 
-    pub(super) fn note(&mut self, words: &[u64]) {
+    pub(super) fn hash_into_trace(&mut self, words: &[u64]) {
         for word in words.iter().chain([&self.now_ms]) {
             self.report.trace = (self.report.trace ^ word)
                 .wrapping_mul(0x0000_0100_0000_01b3)

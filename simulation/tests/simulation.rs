@@ -38,7 +38,7 @@ fn slow_fixed_seeds_hold_and_reach_every_rare_path() {
 }
 
 #[test]
-fn a_cluster_is_lost_and_comes_back_ten_times() {
+fn a_cluster_is_lost_and_restored_ten_times() {
     // Set `STRATA_SIM_SEEDS=500` to run more seeds.
     let seeds = std::env::var("STRATA_SIM_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {

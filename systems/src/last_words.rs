@@ -156,7 +156,7 @@ fn crash(lines: &[&str]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_level_of_a_line_counts_before_its_words() {
+    fn the_log_level_takes_precedence_over_keywords() {
         use super::{Severity, severity};
         for (line, expected) in [
             (

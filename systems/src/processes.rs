@@ -10,7 +10,7 @@ use std::time::Duration;
 use testbed::{Node, NodeId, Process, ProcessState, Program, Signal};
 
 /// Timeout for a graceful shutdown.
-const STOP_LIMIT: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The server processes of one system and their log files, by node.
 pub struct Processes {
@@ -27,7 +27,7 @@ struct Server {
     process: Process,
     log: PathBuf,
     /// Length of the log before this server started, if the log is on this machine.
-    earlier: u64,
+    log_start: u64,
 }
 
 impl Processes {
@@ -85,11 +85,11 @@ impl Processes {
                 self.system, process.pid
             )));
         }
-        let earlier = length(&program.log);
+        let log_start = length(&program.log);
         let process = node.spawn(program).await?;
         self.adopt(node, process.clone(), program.log.clone());
         if let Some(server) = self.servers.lock().get_mut(id) {
-            server.earlier = earlier;
+            server.log_start = log_start;
         }
         match self.exit_report(id).await {
             None => Ok(process),
@@ -104,7 +104,7 @@ impl Processes {
             node: Arc::clone(node),
             process,
             log,
-            earlier: 0,
+            log_start: 0,
         };
         self.servers.lock().insert(node.id().clone(), server);
     }
@@ -116,7 +116,7 @@ impl Processes {
         };
         if node.state(&process).await? != ProcessState::Gone {
             node.signal(&process, Signal::Terminate).await?;
-            node.await_state(&process, ProcessState::Gone, STOP_LIMIT)
+            node.await_state(&process, ProcessState::Gone, STOP_TIMEOUT)
                 .await?;
         }
         self.forget(id);
@@ -174,7 +174,7 @@ impl Server {
             Err(error) => return format!("its log cannot be read: {error}"),
         };
         let before_tail = length(&self.log).saturating_sub(tail.len() as u64);
-        let own = tail.get(self.earlier.saturating_sub(before_tail) as usize..);
+        let own = tail.get(self.log_start.saturating_sub(before_tail) as usize..);
         let text = String::from_utf8_lossy(own.filter(|own| !own.is_empty()).unwrap_or(&tail));
         if text.trim().is_empty() {
             return format!("its log {log} is empty");

@@ -25,17 +25,17 @@ impl Releases {
     }
 
     /// Sets the new release. The path is its server program, or a directory that contains it, directly or in `bin`.
-    pub fn offer(&self, place: &Path) -> Result<()> {
+    pub fn offer(&self, location: &Path) -> Result<()> {
         let runs = |path: &PathBuf| {
             path.metadata()
                 .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
         };
-        let places = [
-            place.to_owned(),
-            place.join(&self.name),
-            place.join("bin").join(&self.name),
+        let candidates = [
+            location.to_owned(),
+            location.join(&self.name),
+            location.join("bin").join(&self.name),
         ];
-        let found = places
+        let found = candidates
             .into_iter()
             .find(runs)
             .and_then(|path| std::path::absolute(path).ok());
@@ -43,7 +43,7 @@ impl Releases {
             Error::Setting(format!(
                 "there is no program `{}` in {}",
                 self.name,
-                place.display()
+                location.display()
             ))
         };
         *self.new.lock() = Some(found.ok_or_else(missing)?);

@@ -19,9 +19,9 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Connect timeout. A running server accepts immediately, so waiting longer does not help.
-pub(crate) const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Fallback timeout for a request without its own deadline. Every request in this crate has one.
-const TOTAL_LIMIT: Duration = Duration::from_secs(30);
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a request did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Failure {
     }
 
     /// A malformed response, which leaves the outcome indefinite.
-    pub(crate) fn bad_answer(why: impl Display) -> Self {
+    pub(crate) fn bad_response(why: impl Display) -> Self {
         Self::indefinite(format!("bad-answer: {why}"))
     }
 
@@ -61,13 +61,13 @@ impl Failure {
 }
 
 /// Returns the outcome of an operation, given the result of its last request.
-pub(crate) fn outcome(op: &Op, given: Result<Ret, Failure>) -> Outcome {
-    given.map_or_else(|failure| failure.outcome(op), Outcome::Ok)
+pub(crate) fn outcome(op: &Op, result: Result<Ret, Failure>) -> Outcome {
+    result.map_or_else(|failure| failure.outcome(op), Outcome::Ok)
 }
 
 /// Opens a TCP connection. Failures are definite, because nothing has been sent yet.
 pub(crate) async fn connect(server: SocketAddr, limit: Duration) -> Result<TcpStream, Failure> {
-    let made = tokio::time::timeout(limit.min(CONNECT_LIMIT), TcpStream::connect(server)).await;
+    let made = tokio::time::timeout(limit.min(CONNECT_TIMEOUT), TcpStream::connect(server)).await;
     made.map_err(|_| Failure::definite("connect: timed out"))?
         .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
         .map_err(|error| Failure::definite(format!("connect: {error}")))
@@ -76,9 +76,9 @@ pub(crate) async fn connect(server: SocketAddr, limit: Duration) -> Result<TcpSt
 /// Runs a request on an established connection with a timeout. Failures are indefinite.
 pub(crate) async fn within<T>(
     limit: Duration,
-    talk: impl Future<Output = std::io::Result<T>>,
+    io_future: impl Future<Output = std::io::Result<T>>,
 ) -> Result<T, Failure> {
-    match tokio::time::timeout(limit, talk).await {
+    match tokio::time::timeout(limit, io_future).await {
         Ok(ended) => ended.map_err(|error| Failure::indefinite(format!("broken: {error}"))),
         Err(_) => Err(Failure::indefinite("timeout")),
     }
@@ -94,8 +94,8 @@ pub(crate) fn http(kept: usize) -> crate::Result<reqwest::Client> {
         // An idle connection is dropped by `disconnect`, by the server or by an error, not by age.
         .pool_idle_timeout(None)
         .tcp_nodelay(true)
-        .connect_timeout(CONNECT_LIMIT)
-        .timeout(TOTAL_LIMIT)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .timeout(TOTAL_TIMEOUT)
         // Stores are reached without TLS. Otherwise each client would load all of this machine's certificates.
         .tls_certs_only([])
         .build()

@@ -3,10 +3,10 @@
 //! The accounts are opened first. Each gets its initial balance by a cas from nil, which is safe to retry after an
 //! indefinite outcome. Transfers begin only when all accounts are open.
 
-use crate::finale::until_ok;
+use crate::final_reads::until_ok;
 use crate::generator::{Boxed, Endless, Phases, Retries};
 use crate::keys;
-use crate::{Context, Generator, Next, Workload, judges, seed};
+use crate::{Context, Generator, Next, Workload, checkers, seed};
 use checker::{Checker, Event, Key, Op, Phase, ProcessId, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -16,7 +16,7 @@ use std::time::Duration;
 pub const FIRST_KEY: i64 = keys::BANK;
 
 /// Maximum amount of one transfer.
-const LARGEST: i64 = 5;
+const MAX_TRANSFER: i64 = 5;
 /// Pause between attempts to open an account.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -60,7 +60,10 @@ impl Accounts {
     }
 
     /// Returns a generator that opens the accounts and then produces operations with `make`.
-    pub fn business(&self, make: impl FnMut(u64, ProcessId) -> Op + Send + 'static) -> Boxed {
+    pub fn generator_after_opening(
+        &self,
+        make: impl FnMut(u64, ProcessId) -> Op + Send + 'static,
+    ) -> Boxed {
         let opening = Opening {
             balance: self.balance,
             accounts: Retries::new(self.keys.iter().cloned()),
@@ -78,7 +81,7 @@ pub(crate) fn transfer(accounts: &[Key], from: usize, rng: &mut Pcg64) -> Op {
     Op::Transfer {
         from: accounts[from].clone(),
         to: accounts[(from + distance) % accounts.len()].clone(),
-        amount: rng.random_range(1..=LARGEST),
+        amount: rng.random_range(1..=MAX_TRANSFER),
     }
 }
 
@@ -94,7 +97,7 @@ impl Workload for Bank {
     fn generator(&self, seed: u64) -> Boxed {
         let accounts = Arc::clone(&self.0.keys);
         let mut rng = seed::stream(seed, "bank");
-        self.0.business(move |_, _| {
+        self.0.generator_after_opening(move |_, _| {
             if rng.random_bool(0.5) {
                 return Op::ReadAll {
                     keys: Arc::clone(&accounts),
@@ -112,7 +115,7 @@ impl Workload for Bank {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        judges::of(&self.0.model)
+        checkers::for_model(&self.0.model)
     }
 
     fn blocks(&self) -> Vec<i64> {
@@ -134,7 +137,7 @@ impl Generator for Opening {
     }
 
     fn observe(&mut self, event: &Event) {
-        let Some(key) = self.accounts.ended(event) else {
+        let Some(key) = self.accounts.completed(event) else {
             return;
         };
         let has_it = match &event.phase {
@@ -144,7 +147,7 @@ impl Generator for Opening {
             _ => false,
         };
         if !has_it {
-            self.accounts.again(event, PAUSE, key);
+            self.accounts.retry(event, PAUSE, key);
         }
     }
 }

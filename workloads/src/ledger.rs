@@ -9,7 +9,7 @@
 //! `FIRST_KEY + thread * LISTS_PER_THREAD + generation`, and generation g of a thread holds the numbers
 //! from `g * APPENDS_PER_LIST + 1`. A thread keeps its ledger when its process is replaced.
 
-use crate::finale::until_ok;
+use crate::final_reads::until_ok;
 use crate::generator::Boxed;
 use crate::keys;
 use crate::objects::endless;

@@ -17,9 +17,9 @@
 //! | [`simulate`] | runs generators in virtual time, for tests |
 
 pub mod bank;
-mod finale;
+mod checkers;
+mod final_reads;
 pub mod generator;
-mod judges;
 mod kafka;
 pub mod keys;
 pub mod ledger;
@@ -110,6 +110,6 @@ pub trait Workload: Send + Sync {
     fn blocks(&self) -> Vec<i64>;
     /// Returns whether an operation belongs to this workload.
     fn owns(&self, op: &Op) -> bool {
-        judges::concerns(op, &self.blocks())
+        checkers::concerns(op, &self.blocks())
     }
 }

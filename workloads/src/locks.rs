@@ -9,9 +9,9 @@ use checker::store::BLOCK;
 use checker::{Event, Op, Phase, Value};
 use std::collections::HashMap;
 
-pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, Finale::None, |place| {
+pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, Finale::None, |supply| {
     Box::new(Lock {
-        place,
+        supply,
         believed: HashMap::new(),
     })
 });
@@ -30,7 +30,7 @@ pub(crate) fn semaphore(permits: i64) -> ObjectKind {
 }
 
 struct Lock {
-    place: Supply,
+    supply: Supply,
     /// What each thread believes. A thread without an entry does not hold the lock.
     believed: HashMap<u64, Belief>,
 }
@@ -44,7 +44,7 @@ enum Belief {
 
 impl Object for Lock {
     fn op(&mut self, thread: u64) -> Op {
-        let (key, owner) = (self.place.key(), Value::Int(thread as i64));
+        let (key, owner) = (self.supply.key(), Value::Int(thread as i64));
         match self.believed.get(&thread) {
             Some(_) => Op::Release { key, owner },
             None => Op::Acquire { key, owner },

@@ -4,9 +4,9 @@
 //! own keys. As a result, no object grows without bound, an indefinite operation slows the checking of only one object,
 //! and a stuck object (such as a lock whose holder crashed) is left behind. The final reads cover all objects.
 
-use crate::finale::{Drain, until_ok};
+use crate::final_reads::{Drain, until_ok};
 use crate::generator::{Any, Boxed, Limit, PerKey};
-use crate::{Context, Generator, Next, Workload, judges, seed};
+use crate::{Context, Generator, Next, Workload, checkers, seed};
 use checker::store::BLOCK;
 use checker::{Checker, Event, Key, Op};
 use parking_lot::Mutex;
@@ -164,7 +164,7 @@ impl Workload for Objects {
     fn generator(&self, seed: u64) -> Boxed {
         let (kind, name) = (self.kind, self.name);
         let numbers = 0..BLOCK / kind.width;
-        in_turns(numbers, self.ops, self.threads, &self.used, move |number| {
+        one_after_another(numbers, self.ops, self.threads, &self.used, move |number| {
             let rng = seed::stream(seed, &format!("{name}/{number}"));
             (kind.make)(Supply {
                 keys: kind.keys(number),
@@ -188,12 +188,15 @@ impl Workload for Objects {
         let kind = self.kind;
         let shown = |checker| -> Box<dyn Checker> {
             if kind.one_by_one {
-                Box::new(judges::OneByOne { kind, checker })
+                Box::new(checkers::OneByOne { kind, checker })
             } else {
                 checker
             }
         };
-        judges::of(&self.model).into_iter().map(shown).collect()
+        checkers::for_model(&self.model)
+            .into_iter()
+            .map(shown)
+            .collect()
     }
 
     fn blocks(&self) -> Vec<i64> {
@@ -203,7 +206,7 @@ impl Workload for Objects {
 
 /// Returns a generator that uses the numbered objects in turn, each for `ops` operations by a group of `threads`.
 /// Objects are added to `used` when they are started.
-pub(crate) fn in_turns(
+pub(crate) fn one_after_another(
     numbers: Range<i64>,
     ops: u64,
     threads: u64,

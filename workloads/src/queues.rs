@@ -6,8 +6,8 @@ use checker::{Key, Op, Value};
 use rand::RngExt;
 
 pub(crate) const FIFO_QUEUE: ObjectKind =
-    ObjectKind::single(keys::FIFO_QUEUE, Finale::Drain(dequeue), |place| {
-        in_and_out(place, |key, value| Op::Enqueue { key, value }, dequeue)
+    ObjectKind::single(keys::FIFO_QUEUE, Finale::Drain(dequeue), |supply| {
+        in_and_out(supply, |key, value| Op::Enqueue { key, value }, dequeue)
     });
 
 pub(crate) const TOTAL_QUEUE: ObjectKind = ObjectKind {
@@ -15,9 +15,10 @@ pub(crate) const TOTAL_QUEUE: ObjectKind = ObjectKind {
     ..FIFO_QUEUE
 };
 
-pub(crate) const STACK: ObjectKind = ObjectKind::single(keys::STACK, Finale::Drain(pop), |place| {
-    in_and_out(place, |key, value| Op::Push { key, value }, pop)
-});
+pub(crate) const STACK: ObjectKind =
+    ObjectKind::single(keys::STACK, Finale::Drain(pop), |supply| {
+        in_and_out(supply, |key, value| Op::Push { key, value }, pop)
+    });
 
 fn dequeue(key: &Key) -> Op {
     Op::Dequeue { key: key.clone() }
@@ -28,15 +29,15 @@ fn pop(key: &Key) -> Op {
 }
 
 fn in_and_out(
-    mut place: Supply,
+    mut supply: Supply,
     put: fn(Key, Value) -> Op,
     take: fn(&Key) -> Op,
 ) -> Box<dyn Object> {
     Box::new(move |_| {
-        if place.rng.random_bool(0.5) {
-            put(place.key(), Value::Int(place.fresh()))
+        if supply.rng.random_bool(0.5) {
+            put(supply.key(), Value::Int(supply.fresh()))
         } else {
-            take(&place.key())
+            take(&supply.key())
         }
     })
 }

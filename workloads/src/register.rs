@@ -5,10 +5,10 @@
 //! VALUES_PER_KEY + n`. Each read therefore identifies the write that it saw, which makes checking fast. A cas usually
 //! expects the value that was last observed, since few would succeed otherwise.
 
-use crate::finale::until_ok;
+use crate::final_reads::until_ok;
 use crate::generator::Boxed;
 use crate::keys;
-use crate::objects::{Object, in_turns};
+use crate::objects::{Object, one_after_another};
 use crate::{Workload, seed};
 use checker::store::BLOCK;
 use checker::{Checker, Event, Key, Op, Value, linearizability};
@@ -110,7 +110,7 @@ impl Workload for Register {
         // Values cannot overflow: 2^40 keys with a million values each stay below 2^63.
         let keys = first_key..first_key + BLOCK;
         let (ops, threads) = (self.ops_per_key, self.threads_per_key);
-        in_turns(keys, ops, threads, &self.used, move |key| {
+        one_after_another(keys, ops, threads, &self.used, move |key| {
             Box::new(OneKey {
                 key: Key::Int(key),
                 rng: seed::stream(seed, &format!("{name}/key/{key}")),

@@ -16,11 +16,11 @@ pub(crate) const MULTI_REGISTER: ObjectKind = ObjectKind {
 pub(crate) const LONG_FORK: ObjectKind = ObjectKind {
     first_key: keys::LONG_FORK,
     width: 4,
-    make: |place| {
+    make: |supply| {
         let write = |key, value| Op::Txn {
             ops: [Mop::Write { key, value }].into(),
         };
-        once_each(place, write, transaction)
+        once_each(supply, write, transaction)
     },
     finale: Finale::Read(|keys| vec![transaction(keys)]),
     one_by_one: false,
@@ -37,7 +37,7 @@ pub(crate) const CAUSAL: ObjectKind = ObjectKind {
 pub(crate) const CAUSAL_REVERSE: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL_REVERSE,
     width: 10,
-    make: |place| once_each(place, |key, value| Op::Write { key, value }, read_all),
+    make: |supply| once_each(supply, |key, value| Op::Write { key, value }, read_all),
     finale: Finale::Read(|keys| vec![read_all(keys)]),
     one_by_one: false,
 };
@@ -55,17 +55,17 @@ fn transaction(keys: &[Key]) -> Op {
 }
 
 /// Generates transactions of one to three reads and writes, with unique values.
-fn transactions(mut place: Supply) -> Box<dyn Object> {
+fn transactions(mut supply: Supply) -> Box<dyn Object> {
     Box::new(move |_| {
-        let length = place.rng.random_range(1..=3);
+        let length = supply.rng.random_range(1..=3);
         let ops = (0..length).map(|_| {
-            let key = place.any_key();
-            if place.rng.random_bool(0.5) {
+            let key = supply.any_key();
+            if supply.rng.random_bool(0.5) {
                 Mop::Read { key }
             } else {
                 Mop::Write {
                     key,
-                    value: Value::Int(place.fresh()),
+                    value: Value::Int(supply.fresh()),
                 }
             }
         });
@@ -75,15 +75,15 @@ fn transactions(mut place: Supply) -> Box<dyn Object> {
 
 /// Generates single-register reads and writes, with unique values. The threads use different servers, and a thread's
 /// write causally depends on everything that it has read before.
-fn one_at_a_time(mut place: Supply) -> Box<dyn Object> {
+fn one_at_a_time(mut supply: Supply) -> Box<dyn Object> {
     Box::new(move |_| {
-        let key = place.any_key();
-        if place.rng.random_ratio(2, 3) {
+        let key = supply.any_key();
+        if supply.rng.random_ratio(2, 3) {
             Op::Read { key }
         } else {
             Op::Write {
                 key,
-                value: Value::Int(place.fresh()),
+                value: Value::Int(supply.fresh()),
             }
         }
     })
@@ -91,15 +91,15 @@ fn one_at_a_time(mut place: Supply) -> Box<dyn Object> {
 
 /// Writes each register once, in order, interleaved with reads of all registers at once.
 fn once_each(
-    mut place: Supply,
+    mut supply: Supply,
     write: fn(Key, Value) -> Op,
     read: fn(&[Key]) -> Op,
 ) -> Box<dyn Object> {
-    let mut unwritten = place.keys.clone().into_iter().peekable();
+    let mut unwritten = supply.keys.clone().into_iter().peekable();
     Box::new(
-        move |_| match unwritten.next_if(|_| place.rng.random_ratio(1, 3)) {
-            Some(key) => write(key, Value::Int(place.fresh())),
-            None => read(&place.keys),
+        move |_| match unwritten.next_if(|_| supply.rng.random_ratio(1, 3)) {
+            Some(key) => write(key, Value::Int(supply.fresh())),
+            None => read(&supply.keys),
         },
     )
 }

@@ -88,12 +88,12 @@ const REGISTER: &[Choice] = &[
     LONG[1],
     choice(
         "cas",
-        USUAL_CAS,
+        DEFAULT_CAS,
         [0, 10],
         "how many of every ten operations are cas; 0 for stores without it",
     ),
 ];
-const USUAL_CAS: u64 = 2;
+const DEFAULT_CAS: u64 = 2;
 /// Options for objects whose check must search many orders.
 const SHORTEST: &[Choice] = &shared(60, 1_000_000, 3);
 const LONG: &[Choice] = &shared(1_000, 1_000_000, 5);
@@ -225,12 +225,12 @@ pub const ALL: &[Description] = &[
 ];
 
 /// The option values for a workload, including defaults.
-struct Chosen(BTreeMap<&'static str, u64>);
+struct OptionValues(BTreeMap<&'static str, u64>);
 
-impl Chosen {
+impl OptionValues {
     fn read(description: &Description, text: &str) -> Result<Self, UnknownWorkload> {
         let workload = || description.name.to_owned();
-        let mut chosen: BTreeMap<_, _> = description
+        let mut selected: BTreeMap<_, _> = description
             .options
             .iter()
             .map(|option| (option.name, option.default))
@@ -257,20 +257,20 @@ impl Chosen {
                 least: option.least,
                 most: option.most,
             })?;
-            chosen.insert(option.name, value);
+            selected.insert(option.name, value);
         }
-        Ok(Self(chosen))
+        Ok(Self(selected))
     }
 
-    fn of(&self, option: &str) -> u64 {
+    fn get(&self, option: &str) -> u64 {
         self.0.get(option).copied().unwrap_or(0)
     }
 
     fn shape(&self) -> Shape {
         Shape {
-            keys: self.of("keys"),
-            steps: self.of("steps"),
-            writes: self.of("writes-per-key"),
+            keys: self.get("keys"),
+            steps: self.get("steps"),
+            writes: self.get("writes-per-key"),
         }
     }
 }
@@ -292,8 +292,8 @@ pub fn by_name(name: &str) -> Result<Box<dyn Workload>, UnknownWorkload> {
                 known: known.join(", "),
             });
         };
-        let chosen = Chosen::read(known, options)?;
-        parts.push((known.weight, make(known, &chosen)));
+        let selected = OptionValues::read(known, options)?;
+        parts.push((known.weight, make(known, &selected)));
     }
     if parts.len() == 1
         && let Some((_, only)) = parts.pop()
@@ -303,17 +303,17 @@ pub fn by_name(name: &str) -> Result<Box<dyn Workload>, UnknownWorkload> {
     Ok(Box::new(Union::new(parts)))
 }
 
-fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
-    let (ops, threads) = (chosen.of("ops-per-key"), chosen.of("threads-per-key"));
-    let (accounts, balance) = (chosen.of("accounts"), chosen.of("balance"));
+fn make(known: &Description, selected: &OptionValues) -> Box<dyn Workload> {
+    let (ops, threads) = (selected.get("ops-per-key"), selected.get("threads-per-key"));
+    let (accounts, balance) = (selected.get("accounts"), selected.get("balance"));
     let register = |plain: Register| Box::new(plain.ops_per_key(ops).threads_per_key(threads));
     let mut model = known.model.to_owned();
     let kind = match known.name {
         "ledger" => return Box::new(Ledger::default()),
         "register" => {
-            let (plain, cas) = (Register::default(), chosen.of("cas"));
+            let (plain, cas) = (Register::default(), selected.get("cas"));
             return register(match cas {
-                USUAL_CAS => plain,
+                DEFAULT_CAS => plain,
                 // The other operations are reads and writes in the ratio 5 : 3.
                 cas => plain.weights(5 * (10 - cas as u32), 3 * (10 - cas as u32), 8 * cas as u32),
             });
@@ -321,15 +321,15 @@ fn make(known: &Description, chosen: &Chosen) -> Box<dyn Workload> {
         "cas-register" => return register(Register::mostly_cas()),
         "bank" => return Box::new(Bank::new(accounts, balance)),
         "watch" => {
-            let [resumes, removes] = ["resumes", "removes"].map(|name| chosen.of(name) as u32);
+            let [resumes, removes] = ["resumes", "removes"].map(|name| selected.get(name) as u32);
             return Box::new(crate::watch::Watch { resumes, removes });
         }
         "transfers" => return Box::new(Transfers::new(accounts, balance)),
-        "list-append" => return Box::new(Transactions::new(Write::Append, chosen.shape())),
-        "rw-register" => return Box::new(Transactions::new(Write::Set, chosen.shape())),
+        "list-append" => return Box::new(Transactions::new(Write::Append, selected.shape())),
+        "rw-register" => return Box::new(Transactions::new(Write::Set, selected.shape())),
         "semaphore" => {
-            model = format!("semaphore={}", chosen.of("permits"));
-            locks::semaphore(chosen.of("permits") as i64)
+            model = format!("semaphore={}", selected.get("permits"));
+            locks::semaphore(selected.get("permits") as i64)
         }
         "key-value" => values::KEY_VALUE,
         "counter" => values::COUNTER,

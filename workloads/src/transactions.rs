@@ -5,11 +5,11 @@
 //! long-lived keys produce long version chains. The distributions follow Elle's generator; a constant number of writes
 //! per key is known to miss bugs.
 
-use crate::finale::until_ok;
+use crate::final_reads::until_ok;
 use crate::generator::Boxed;
 use crate::keys;
 use crate::objects::{Object, endless};
-use crate::{Workload, judges, seed};
+use crate::{Workload, checkers, seed};
 use checker::{Checker, Key, Mop, Op, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -123,7 +123,7 @@ impl Workload for Transactions {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        judges::of(self.write.name())
+        checkers::for_model(self.write.name())
     }
 
     fn blocks(&self) -> Vec<i64> {

@@ -2,10 +2,10 @@
 //! atomically. Accounts are read one at a time, and the final reads repeat until all transfers in flight have arrived.
 
 use crate::bank::{Accounts, transfer};
-use crate::finale::{PAUSE, TIME, TRIES};
+use crate::final_reads::{PAUSE, TIME, TRIES};
 use crate::generator::{Boxed, Retries, TimeLimit};
 use crate::keys;
-use crate::{Context, Generator, Next, Workload, judges, seed};
+use crate::{Context, Generator, Next, Workload, checkers, seed};
 use checker::{Checker, Event, Key, Op, Phase, Ret, Value};
 use rand::RngExt;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl Workload for Transfers {
     fn generator(&self, seed: u64) -> Boxed {
         let accounts = Arc::clone(&self.0.keys);
         let mut rng = seed::stream(seed, "transfers");
-        self.0.business(move |_, _| {
+        self.0.generator_after_opening(move |_, _| {
             let from = rng.random_range(0..accounts.len());
             if rng.random_ratio(1, 3) {
                 Op::Read {
@@ -46,7 +46,7 @@ impl Workload for Transfers {
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
-        let arrival = Arrival {
+        let arrival = FinalReads {
             total: self.0.total(),
             accounts: Retries::new(self.0.keys.iter().cloned()),
             read: Vec::new(),
@@ -56,7 +56,7 @@ impl Workload for Transfers {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        judges::of(&self.0.model)
+        checkers::for_model(&self.0.model)
     }
 
     fn blocks(&self) -> Vec<i64> {
@@ -65,7 +65,7 @@ impl Workload for Transfers {
 }
 
 /// Reads all accounts individually, and repeats that after a pause until they add up to the total.
-struct Arrival {
+struct FinalReads {
     total: i64,
     accounts: Retries<Key>,
     /// The balances read in this round, with 0 for a failed read.
@@ -73,14 +73,14 @@ struct Arrival {
     rounds: u32,
 }
 
-impl Generator for Arrival {
+impl Generator for FinalReads {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         self.accounts
             .next(ctx, |key, process| (process, Op::Read { key: key.clone() }))
     }
 
     fn observe(&mut self, event: &Event) {
-        let Some(key) = self.accounts.ended(event) else {
+        let Some(key) = self.accounts.completed(event) else {
             return;
         };
         let balance = match event.phase {
@@ -96,7 +96,7 @@ impl Generator for Arrival {
         self.rounds -= 1;
         if found != self.total && self.rounds > 0 {
             for (key, _) in round {
-                self.accounts.again(event, PAUSE, key);
+                self.accounts.retry(event, PAUSE, key);
             }
         }
     }

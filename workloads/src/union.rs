@@ -1,7 +1,7 @@
 //! Several workloads in one run: `register+ledger`.
 
+use crate::checkers::Scoped;
 use crate::generator::{Any, Boxed, Mix};
-use crate::judges::Scoped;
 use crate::{Workload, seed};
 use checker::Checker;
 

@@ -5,21 +5,21 @@ use crate::objects::{Finale, Object, ObjectKind, Supply};
 use checker::{Event, Key, Op, Phase, Ret, Value};
 use rand::RngExt;
 
-pub(crate) const KEY_VALUE: ObjectKind = ObjectKind::single(keys::KEY_VALUE, READ, |place| {
+pub(crate) const KEY_VALUE: ObjectKind = ObjectKind::single(keys::KEY_VALUE, READ, |supply| {
     Box::new(KeyValue {
-        place,
+        supply,
         seen: Value::Nil,
     })
 });
 pub(crate) const COUNTER: ObjectKind =
-    ObjectKind::single(keys::COUNTER, READ, |place| counter(place, -2, 5));
+    ObjectKind::single(keys::COUNTER, READ, |supply| counter(supply, -2, 5));
 pub(crate) const COUNTER_BOUNDS: ObjectKind =
-    ObjectKind::single(keys::COUNTER_BOUNDS, READ, |place| counter(place, 1, 5));
+    ObjectKind::single(keys::COUNTER_BOUNDS, READ, |supply| counter(supply, 1, 5));
 pub(crate) const MONOTONIC: ObjectKind =
-    ObjectKind::single(keys::MONOTONIC, READ, |place| counter(place, 1, 1));
-pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |place| set(place, true));
+    ObjectKind::single(keys::MONOTONIC, READ, |supply| counter(supply, 1, 1));
+pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |supply| set(supply, true));
 pub(crate) const SET_FULL: ObjectKind =
-    ObjectKind::single(keys::SET_FULL, LIST, |place| set(place, false));
+    ObjectKind::single(keys::SET_FULL, LIST, |supply| set(supply, false));
 pub(crate) const LOG: ObjectKind = ObjectKind::single(keys::LOG, LIST, log);
 pub(crate) const UNIQUE_IDS: ObjectKind = ObjectKind::single(keys::UNIQUE_IDS, Finale::None, ids);
 
@@ -38,17 +38,17 @@ fn list_each(keys: &[Key]) -> Vec<Op> {
 
 /// Generates gets, puts, deletes, cas and appends of strings. No string is written or appended twice.
 struct KeyValue {
-    place: Supply,
+    supply: Supply,
     /// The last observed value of the key.
     seen: Value,
 }
 
 impl Object for KeyValue {
     fn op(&mut self, _thread: u64) -> Op {
-        let key = self.place.key();
-        let draw = self.place.rng.random_range(0..10);
+        let key = self.supply.key();
+        let draw = self.supply.rng.random_range(0..10);
         // This cannot be mistaken for a number, whatever it is appended to.
-        let text = format!("v{};", self.place.fresh());
+        let text = format!("v{};", self.supply.fresh());
         match draw {
             0..4 => Op::Read { key },
             4..6 => Op::Write {
@@ -84,13 +84,13 @@ pub(crate) fn note_value(seen: &mut Value, event: &Event) {
 }
 
 /// Generates adds and reads of a counter. It never adds 0.
-fn counter(mut place: Supply, least: i64, greatest: i64) -> Box<dyn Object> {
+fn counter(mut supply: Supply, min: i64, max: i64) -> Box<dyn Object> {
     Box::new(move |_| {
-        let key = place.key();
-        if place.rng.random_bool(0.5) {
+        let key = supply.key();
+        if supply.rng.random_bool(0.5) {
             return Op::Read { key };
         }
-        let value = match place.rng.random_range(least..=greatest) {
+        let value = match supply.rng.random_range(min..=max) {
             0 => 1,
             amount => amount,
         };
@@ -99,38 +99,38 @@ fn counter(mut place: Supply, least: i64, greatest: i64) -> Box<dyn Object> {
 }
 
 /// Generates adds of new elements, reads of the whole set, and removals if `removes` is set.
-fn set(mut place: Supply, removes: bool) -> Box<dyn Object> {
+fn set(mut supply: Supply, removes: bool) -> Box<dyn Object> {
     let mut added = Vec::new();
     Box::new(move |_| {
-        let key = place.key();
-        let draw = place.rng.random_range(0..10);
+        let key = supply.key();
+        let draw = supply.rng.random_range(0..10);
         if draw < 3 {
             return Op::List { key };
         }
         if draw < 5 && removes && !added.is_empty() {
-            let value = added.swap_remove(place.rng.random_range(0..added.len()));
+            let value = added.swap_remove(supply.rng.random_range(0..added.len()));
             return Op::Remove { key, value };
         }
-        let value = place.fresh();
+        let value = supply.fresh();
         added.push(value);
         Op::Add { key, value }
     })
 }
 
 /// Generates appends of unique numbers, and reads of the whole list.
-fn log(mut place: Supply) -> Box<dyn Object> {
+fn log(mut supply: Supply) -> Box<dyn Object> {
     Box::new(move |_| {
-        if place.rng.random_ratio(1, 3) {
-            Op::List { key: place.key() }
+        if supply.rng.random_ratio(1, 3) {
+            Op::List { key: supply.key() }
         } else {
             Op::Append {
-                key: place.key(),
-                value: place.fresh(),
+                key: supply.key(),
+                value: supply.fresh(),
             }
         }
     })
 }
 
-fn ids(place: Supply) -> Box<dyn Object> {
-    Box::new(move |_| Op::Generate { key: place.key() })
+fn ids(supply: Supply) -> Box<dyn Object> {
+    Box::new(move |_| Op::Generate { key: supply.key() })
 }

@@ -4,9 +4,9 @@
 //! open. Occasionally it resumes at a position that any watcher has recently received, which may be in its past or
 //! ahead of its own server.
 
-use crate::finale::{PAUSE, TIME, TRIES};
+use crate::final_reads::{PAUSE, TIME, TRIES};
 use crate::generator::{Boxed, Retries, TimeLimit};
-use crate::{Context, Generator, Next, Workload, judges, keys, seed};
+use crate::{Context, Generator, Next, Workload, checkers, keys, seed};
 use checker::{Checker, Event, Key, Op, Phase, Ret, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -76,7 +76,7 @@ impl Workload for Watch {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        judges::of(self.model())
+        checkers::for_model(self.model())
     }
 
     fn blocks(&self) -> Vec<i64> {
@@ -95,7 +95,7 @@ fn watch(after: i64) -> Op {
 /// Returns the position of the last event that a watch received, if any.
 fn reached(event: &Event) -> Option<i64> {
     match &event.phase {
-        Phase::Ok(Ret::Map(given)) => match given.last()? {
+        Phase::Ok(Ret::Map(events)) => match events.last()? {
             (Key::Int(position), _) => Some(*position),
             _ => None,
         },
@@ -148,18 +148,18 @@ impl Generator for Finale {
     }
 
     fn observe(&mut self, event: &Event) {
-        let Some(mut op) = self.due.ended(event) else {
+        let Some(mut op) = self.due.completed(event) else {
             return;
         };
         let is_last = |(_, event): &(Key, Value)| *event == Value::Int(self.last);
         let further = match &event.phase {
-            Phase::Ok(Ret::Map(given)) if given.iter().any(is_last) => return,
+            Phase::Ok(Ret::Map(events)) if events.iter().any(is_last) => return,
             Phase::Ok(Ret::Done) => Some(0),
             _ => reached(event),
         };
         if let Some(position) = further {
             self.tries = TRIES;
-            return self.due.again(event, Duration::ZERO, watch(position));
+            return self.due.retry(event, Duration::ZERO, watch(position));
         }
         if let Op::Publish { value, .. } = &mut op {
             self.last += 1;
@@ -167,7 +167,7 @@ impl Generator for Finale {
         }
         self.tries -= 1;
         if self.tries > 0 {
-            self.due.again(event, PAUSE, op);
+            self.due.retry(event, PAUSE, op);
         }
     }
 }

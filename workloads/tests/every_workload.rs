@@ -123,7 +123,7 @@ fn seed_42_gives_the_plans_it_always_gave() {
 }
 
 #[test]
-fn a_right_store_is_never_judged_invalid() {
+fn a_correct_store_is_never_reported_invalid() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
         let (history, _) = run(workload.as_ref(), IMPERFECT, 1_500);
@@ -141,7 +141,7 @@ fn a_right_store_is_never_judged_invalid() {
 }
 
 #[test]
-fn a_workload_is_judged_by_the_model_of_its_row() {
+fn a_workload_uses_its_registered_model() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
         assert_eq!(workload.name(), known.name);
@@ -200,7 +200,7 @@ fn no_two_workloads_share_a_key() {
 }
 
 #[test]
-fn no_workload_has_the_keys_of_what_is_written_beside_it() {
+fn no_workload_owns_the_keys_of_the_harness() {
     use workloads::keys::{FILLING, PROBES};
     let probe = |key: i64| Op::Read { key: key.into() };
     for known in ALL {
@@ -214,7 +214,7 @@ fn no_workload_has_the_keys_of_what_is_written_beside_it() {
 }
 
 #[test]
-fn several_at_once_are_each_judged_by_their_own_operations() {
+fn combined_workloads_are_each_checked_on_their_own_operations() {
     let workload = by_name("register+cas-register+ledger+bank+set").unwrap();
     let (history, _) = run(workload.as_ref(), IMPERFECT, 3_000);
     let verdicts = check_all(&history, &workload.checkers(), Budget::default());
@@ -224,7 +224,7 @@ fn several_at_once_are_each_judged_by_their_own_operations() {
 }
 
 #[test]
-fn the_finale_sees_everything_that_was_used() {
+fn the_final_reads_cover_every_used_key() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
         let (history, finale) = run(workload.as_ref(), IMPERFECT, 2_000);
@@ -305,7 +305,7 @@ fn a_bank_opens_once_whatever_fails_and_keeps_its_total() {
 }
 
 #[test]
-fn threads_give_back_what_they_hold() {
+fn threads_release_the_locks_they_hold() {
     let workload = by_name("mutex:ops-per-key=2000:threads-per-key=4").unwrap();
     let (history, _) = run(workload.as_ref(), IMPERFECT, 4_000);
     let granted = history.events.iter().filter(|event| {
@@ -341,7 +341,7 @@ fn transactions_are_of_the_size_that_was_chosen() {
 }
 
 #[test]
-fn options_that_do_not_fit_are_named() {
+fn invalid_options_are_reported() {
     let error = |name: &str| match by_name(name) {
         Ok(_) => panic!("{name} was accepted"),
         Err(error) => error.to_string(),

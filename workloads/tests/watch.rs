@@ -6,16 +6,16 @@ use workloads::generator::Limit;
 use workloads::simulate::{Mood, Simulation, Store};
 
 /// Checks a sequential history. Each operation is written as `f argument [type [result]]`.
-fn judged(operations: &str) -> Verdict {
+fn verdict_of(operations: &str) -> Verdict {
     let mut text = r#"{"version":1,"workload":"watch","model":"watch"}"#.to_owned() + "\n";
     for (process, operation) in operations.split("; ").enumerate() {
         let words: Vec<&str> = operation.split(' ').collect();
-        let (f, asked) = (words[0], words[1]);
+        let (f, argument) = (words[0], words[1]);
         let end = (
             *words.get(2).unwrap_or(&"ok"),
-            *words.get(3).unwrap_or(&asked),
+            *words.get(3).unwrap_or(&argument),
         );
-        for (index, (kind, value)) in (2 * process..).zip([("invoke", asked), end]) {
+        for (index, (kind, value)) in (2 * process..).zip([("invoke", argument), end]) {
             text += &format!(
                 r#"{{"index":{index},"time":{index},"process":{process},"type":"{kind}","f":"{f}","key":1,"value":{value}}}"#
             );
@@ -46,14 +46,14 @@ fn each_kind_of_violation_is_named() {
         ),
         ("unexpected", "watch 0 ok [[5,1],[7,2],[8,3]]; publish 3"),
     ] {
-        let verdict = judged(&format!("publish 1; publish 2; {rest}"));
+        let verdict = verdict_of(&format!("publish 1; publish 2; {rest}"));
         assert_eq!(verdict.valid, Validity::Invalid, "{rest}");
         assert_eq!(verdict.details[kind], 1, "{rest}: {verdict:?}");
     }
 }
 
 #[test]
-fn what_is_compacted_late_or_of_unknown_outcome_is_no_violation() {
+fn compacted_late_or_indefinite_events_are_not_violations() {
     for (valid, operations) in [
         (
             Validity::Valid,
@@ -80,12 +80,12 @@ fn what_is_compacted_late_or_of_unknown_outcome_is_no_violation() {
             "publish 1; publish 1; watch 0 ok [[5,1],[6,1]]",
         ),
     ] {
-        assert_eq!(judged(operations).valid, valid, "{operations}");
+        assert_eq!(verdict_of(operations).valid, valid, "{operations}");
     }
 }
 
 #[test]
-fn a_right_store_is_valid_until_one_answer_drops_an_event() {
+fn a_correct_store_is_valid_until_a_response_drops_an_event() {
     for seed in 0..30 {
         let workload = workloads::by_name("watch:removes=50:resumes=20").unwrap();
         let simulation = Simulation {
@@ -107,11 +107,11 @@ fn a_right_store_is_valid_until_one_answer_drops_an_event() {
             .events
             .iter_mut()
             .find_map(|event| match &mut event.phase {
-                Phase::Ok(Ret::Map(given)) if given.len() > 1 => Some(given),
+                Phase::Ok(Ret::Map(events)) if events.len() > 1 => Some(events),
                 _ => None,
             });
-        let given = several.unwrap();
-        *given = given[1..].into();
+        let events = several.unwrap();
+        *events = events[1..].into();
         let verdict = Subscriptions.check(&history, Budget::default());
         assert_eq!(verdict.details["skipped"], 1, "seed {seed}");
     }

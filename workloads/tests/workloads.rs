@@ -40,7 +40,7 @@ fn invocations(history: &History) -> impl Iterator<Item = &Op> {
 }
 
 #[test]
-fn a_correct_store_is_judged_valid_whatever_fails() {
+fn a_correct_store_is_valid_despite_failures() {
     for seed in 0..10 {
         let workload = by_name("register+ledger").unwrap();
         let history = run(workload.as_ref(), imperfect(seed), 4_000);
@@ -57,7 +57,7 @@ fn a_correct_store_is_judged_valid_whatever_fails() {
 }
 
 #[test]
-fn a_store_that_forgets_its_last_second_is_found_out() {
+fn a_store_that_loses_its_last_second_is_detected() {
     for seed in 0..5 {
         let workload = by_name("register+ledger").unwrap();
         let simulation = imperfect(seed);
@@ -94,7 +94,7 @@ fn a_store_that_forgets_its_last_second_is_found_out() {
 }
 
 #[test]
-fn a_minute_of_operations_is_judged_within_the_budget() {
+fn a_minute_of_operations_is_checked_within_the_budget() {
     let workload = by_name("register").unwrap();
     let simulation = Simulation {
         threads: 20,
@@ -149,7 +149,7 @@ fn keys_live_for_their_share_of_operations() {
 }
 
 #[test]
-fn a_ledger_counts_on_without_repeating_and_rolls_its_lists() {
+fn a_ledger_never_repeats_a_number_and_rolls_over_its_lists() {
     let workload = by_name("ledger").unwrap();
     let simulation = Simulation {
         threads: 3,
@@ -177,7 +177,7 @@ fn a_ledger_counts_on_without_repeating_and_rolls_its_lists() {
 }
 
 #[test]
-fn the_finale_reads_every_key_until_it_has_an_answer() {
+fn the_final_reads_retry_every_key_until_they_succeed() {
     let workload = by_name("register+ledger").unwrap();
     let simulation = Simulation {
         mood: Mood::Imperfect { fail: 30, info: 10 },
@@ -202,7 +202,7 @@ fn the_finale_reads_every_key_until_it_has_an_answer() {
 }
 
 #[test]
-fn the_keys_of_two_workloads_never_meet() {
+fn the_keys_of_two_workloads_are_disjoint() {
     let workload = by_name("register+ledger").unwrap();
     let history = imperfect(5).run(&mut Limit::new(3_000, workload.generator(5)));
     for op in invocations(&history) {
@@ -233,7 +233,7 @@ fn generators_compose_into_a_whole_run() {
 }
 
 #[test]
-fn unknown_workloads_are_named_with_the_known() {
+fn an_unknown_workload_is_reported_with_the_known_ones() {
     let error = |name: &str| {
         by_name(name)
             .err()

@@ -44,7 +44,7 @@ fn settings_of_a_scheduled_fault_are_refused_before_the_run() {
             "did you mean `checkpoint.every`",
         ),
         ("checkpoint.every: often", 254, "schedule: fault 1 (kill)"),
-        ("shards: 2", 254, "can't be changed"),
+        ("shards: 2", 254, "cannot be changed"),
         ("checkpoint.every: 500", 0, "with checkpoint.every=500"),
     ] {
         let fault = "kind: kill, target: all, start_ms: 1, duration_ms: 1, pause_ms: 1";
@@ -132,7 +132,7 @@ fn a_helper_that_keeps_exiting_makes_the_run_unknown() {
     run_expecting(&place, &format!("{SHORT} --nodes 1 --time 7s"), 2);
     let reason = place.results()["reason"].to_string();
     assert!(
-        reason.contains("`agent` keeps ending with code 3") && reason.contains("no licence"),
+        reason.contains("`agent` keeps exiting with code 3") && reason.contains("no licence"),
         "{reason}"
     );
 }

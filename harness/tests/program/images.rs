@@ -166,13 +166,13 @@ fn an_image_is_the_same_in_each_form_and_one_that_is_wrong_is_refused() {
     };
     for (image, program, cause) in [
         ("./none.tar", "db", "No such file"),
-        ("./damaged.tar", "db", "layer 1: it is damaged"),
-        ("./cut.tar", "db", "can't be unpacked"),
-        ("./files", "db", "named by `root`"),
+        ("./damaged.tar", "db", "layer 1: it is corrupt"),
+        ("./cut.tar", "db", "cannot be unpacked"),
+        ("./files", "db", "use `root` for a directory"),
         ("./two", "db", "it has: 1, other"),
-        ("./two:other", "db", "made for s390x"),
+        ("./two:other", "db", "built for s390x"),
         ("./db", "sh", "no program `sh`"),
-        ("./db", "", "names no program"),
+        ("./db", "", "has no default command"),
         (&format!("{registry}/db:2"), "db", "no such image or tag"),
     ] {
         let (code, _, errors) = plan(&format!("image: {image}"), program);

@@ -94,7 +94,11 @@ fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
     for (server, more, why) in [
         ("status: {command: [a]}", "", "too often"),
         ("form: {client: [a]}", "", "needs a client program"),
-        ("ready: {command: [a], ok: {text: b}}", "", "ends with 0"),
+        (
+            "ready: {command: [a], ok: {text: b}}",
+            "",
+            "exits with code 0",
+        ),
         ("late-after: 5m", "", "server.late-after"),
         ("", "defaults: {raet: 5}", "defaults.raet"),
     ] {

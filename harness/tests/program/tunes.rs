@@ -183,7 +183,7 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
             &[
                 "tune", "--disk", "1GiB", "--vary", "sync", "--values", "often",
             ],
-            "--values: strata: setting `sync` can't be `often`",
+            "--values: strata: setting `sync` cannot be `often`",
         ),
         (
             &[

@@ -1,8 +1,8 @@
 //! A request as written in a description: how to send it, and how to interpret the response.
 
-use super::answer::{Conditions, Place, ServerAnswer};
 use super::body::Body;
 use super::redis;
+use super::response::{Conditions, Place, ServerAnswer};
 use super::subscription::{Events, Subscription};
 use super::template::{Check, Name, Names, Template, fill_all};
 use crate::request::{Failure, classify, connect, within};
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Maximum size of a response over plain TCP.
-const MOST_TEXT: u64 = 1 << 20;
+const MAX_TCP_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// A request to a server. Exactly one of `get`, `post`, `put`, `delete`, `redis`, `tcp`, `command` and `client` must be
 /// set.
@@ -72,7 +72,7 @@ enum Method<'a> {
     Redis,
     Tcp(&'a Template),
     /// A command, or a call to the client program. See `Described::send`.
-    Words(&'a [Template]),
+    Program(&'a [Template]),
 }
 
 impl Ask {
@@ -92,8 +92,8 @@ impl Ask {
             .chain(
                 [&self.command, &self.client]
                     .into_iter()
-                    .filter(|words| !words.is_empty())
-                    .map(|words| Method::Words(words)),
+                    .filter(|argv| !argv.is_empty())
+                    .map(|argv| Method::Program(argv)),
             )
             .collect()
     }
@@ -202,7 +202,7 @@ impl Ask {
                 None => format!("{method} {}", path.fill(&scope)?),
             },
             Some(Method::Tcp(text)) => text.fill(&scope)?,
-            Some(Method::Words(texts)) => fill_all(texts, &scope)?.join(" "),
+            Some(Method::Program(texts)) => fill_all(texts, &scope)?.join(" "),
             _ => fill_all(&self.redis, &scope)?.join(" "),
         })
     }
@@ -217,15 +217,15 @@ impl Ask {
         let Some(Method::Http(method, path)) = self.methods().into_iter().next() else {
             return Ok(None);
         };
-        let scope = self.scope(names).map_err(unsent)?;
-        let url = format!("http://{server}{}", path.fill(&scope).map_err(unsent)?);
+        let scope = self.scope(names).map_err(unsupported)?;
+        let url = format!("http://{server}{}", path.fill(&scope).map_err(unsupported)?);
         let mut request = connections.http.request(method, url);
         if let Some(body) = &self.body {
-            let (text, kind) = body.fill(&scope).map_err(unsent)?;
+            let (text, kind) = body.fill(&scope).map_err(unsupported)?;
             request = request.header("content-type", kind).body(text);
         }
         for (name, value) in &self.headers {
-            request = request.header(name, value.fill(&scope).map_err(unsent)?);
+            request = request.header(name, value.fill(&scope).map_err(unsupported)?);
         }
         Ok(Some(request))
     }
@@ -244,38 +244,38 @@ impl Ask {
             let text = response.text().await.map_err(classify)?;
             return Ok(ServerAnswer::of_text(Some(status), text));
         }
-        let scope = self.scope(names).map_err(unsent)?;
+        let scope = self.scope(names).map_err(unsupported)?;
         match self.methods().first() {
             Some(Method::Tcp(text)) => {
-                let text = text.fill(&scope).map_err(unsent)?;
+                let text = text.fill(&scope).map_err(unsupported)?;
                 exchange(server, &text, limit).await
             }
             _ => {
-                let words = fill_all(&self.redis, &scope).map_err(unsent)?;
-                redis::ask(&mut connections.redis, server, &words, limit).await
+                let argv = fill_all(&self.redis, &scope).map_err(unsupported)?;
+                redis::send(&mut connections.redis, server, &argv, limit).await
             }
         }
     }
 
     /// Returns the arguments of a call to the client program.
-    pub(super) fn client_words(&self, names: &dyn Names) -> Result<Vec<String>, String> {
+    pub(super) fn client_args(&self, names: &dyn Names) -> Result<Vec<String>, String> {
         fill_all(&self.client, &self.scope(names)?)
     }
 
     /// Returns whether the response reports success.
-    pub fn done(&self, answer: &ServerAnswer, names: &dyn Names) -> bool {
+    pub fn done(&self, response: &ServerAnswer, names: &dyn Names) -> bool {
         if self.ok.is_empty() {
-            answer.error.is_none()
-                && answer
+            response.error.is_none()
+                && response
                     .status
                     .is_none_or(|status| (200..300).contains(&status))
         } else {
-            self.ok.hold(answer, names)
+            self.ok.hold(response, names)
         }
     }
 }
 
-fn unsent(error: String) -> Failure {
+fn unsupported(error: String) -> Failure {
     Failure::definite(format!("unsupported: {error}"))
 }
 
@@ -286,13 +286,16 @@ async fn exchange(
     limit: Duration,
 ) -> Result<ServerAnswer, Failure> {
     let mut stream = connect(server, limit).await?;
-    let talk = async {
+    let io_future = async {
         stream.write_all(text.as_bytes()).await?;
-        let mut answer = Vec::new();
-        stream.take(MOST_TEXT).read_to_end(&mut answer).await?;
-        Ok(String::from_utf8_lossy(&answer).into_owned())
+        let mut response = Vec::new();
+        stream
+            .take(MAX_TCP_RESPONSE_BYTES)
+            .read_to_end(&mut response)
+            .await?;
+        Ok(String::from_utf8_lossy(&response).into_owned())
     };
-    Ok(ServerAnswer::of_text(None, within(limit, talk).await?))
+    Ok(ServerAnswer::of_text(None, within(limit, io_future).await?))
 }
 
 impl Connections {
@@ -319,9 +322,9 @@ impl<T> Default for Several<T> {
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Several<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Either<T>(PhantomData<T>);
+        struct OneOrMany<T>(PhantomData<T>);
 
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for OneOrMany<T> {
             type Value = Vec<T>;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -337,6 +340,8 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Several<T> {
             }
         }
 
-        deserializer.deserialize_any(Either(PhantomData)).map(Self)
+        deserializer
+            .deserialize_any(OneOrMany(PhantomData))
+            .map(Self)
     }
 }

@@ -13,7 +13,7 @@ use super::ask::Ask;
 use super::description::{Setting, Within};
 use super::steps::Steps;
 use super::upkeep::Where;
-use super::{Described, OnNode, programs};
+use super::{Described, NodeContext, programs};
 use crate::backups::{Backup, BackupPolicy, INTERVAL_SETTING, RestoreError};
 use crate::{Backups, Error, Result, Servers, System};
 use async_trait::async_trait;
@@ -123,7 +123,7 @@ impl Section {
 impl Described {
     fn backup_section(&self) -> Result<&Section> {
         let section = self.extensions.backup.as_ref();
-        section.ok_or_else(|| self.can_t("take a backup"))
+        section.ok_or_else(|| self.unsupported_error("take a backup"))
     }
 
     fn number_setting(&self, key: &str) -> u64 {
@@ -168,7 +168,7 @@ impl Described {
 
     async fn take_on(
         &self,
-        servers: &[OnNode],
+        servers: &[NodeContext],
         number: u32,
         base: Option<&Backup>,
     ) -> Result<Backup> {
@@ -209,7 +209,7 @@ impl Described {
     }
 
     /// Copies the backup to `node`, and returns the node with `{backup}` set to that copy.
-    async fn with_copy(&self, mut node: OnNode, backup: &Backup) -> Result<OnNode> {
+    async fn with_copy(&self, mut node: NodeContext, backup: &Backup) -> Result<NodeContext> {
         let own = backup
             .nodes
             .iter()

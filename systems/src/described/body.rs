@@ -51,17 +51,20 @@ impl Body {
         })
     }
 
-    fn of(value: &serde_yaml::Value) -> Result<Self, serde_yaml::Error> {
+    fn from_yaml(value: &serde_yaml::Value) -> Result<Self, serde_yaml::Error> {
         use serde_yaml::Value as Yaml;
         Ok(match value {
             Yaml::String(_) => Body::Text(Template::deserialize(value)?),
-            Yaml::Sequence(items) => {
-                Body::List(items.iter().map(Body::of).collect::<Result<_, _>>()?)
-            }
-            Yaml::Mapping(fields) => {
-                let fields = fields
+            Yaml::Sequence(items) => Body::List(
+                items
                     .iter()
-                    .map(|(name, value)| Ok((Template::deserialize(name)?, Body::of(value)?)));
+                    .map(Body::from_yaml)
+                    .collect::<Result<_, _>>()?,
+            ),
+            Yaml::Mapping(fields) => {
+                let fields = fields.iter().map(|(name, value)| {
+                    Ok((Template::deserialize(name)?, Body::from_yaml(value)?))
+                });
                 Body::Map(fields.collect::<Result<_, serde_yaml::Error>>()?)
             }
             other => Body::Plain(Value::deserialize(other)?),
@@ -71,6 +74,6 @@ impl Body {
 
 impl<'de> Deserialize<'de> for Body {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::of(&serde_yaml::Value::deserialize(deserializer)?).map_err(de::Error::custom)
+        Self::from_yaml(&serde_yaml::Value::deserialize(deserializer)?).map_err(de::Error::custom)
     }
 }

@@ -3,11 +3,11 @@
 //! A response is matched against the operation's `ok`, then its `fail`, then the top-level `fail`. If nothing matches,
 //! the outcome is indefinite.
 
-use super::answer::ServerAnswer;
 use super::ask::{Ask, Connections};
 use super::description::Description;
-use super::on_node::OnNode;
+use super::node_context::NodeContext;
 use super::operations;
+use super::response::ServerAnswer;
 use super::template::{Name, Names};
 use crate::request::{Failure, outcome};
 use crate::{Client, Result};
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 pub struct RequestClient {
     description: &'static Description,
-    node: OnNode,
+    node: NodeContext,
     connections: Connections,
 }
 
@@ -31,10 +31,10 @@ pub fn supports(description: &Description, op: &Op) -> bool {
     if let Some(maelstrom) = &description.maelstrom {
         return maelstrom.workload.request(op).is_some();
     }
-    let ask = operations::name(op).and_then(|name| description.operations.get(name));
+    let request = operations::name(op).and_then(|name| description.operations.get(name));
     // A request cannot write nil unless it does not use the value.
     let names = names_of(op, &|_: &Name| Some("0".into()), Duration::ZERO);
-    ask.is_some_and(|ask| ask.shown(&names).is_ok())
+    request.is_some_and(|request| request.shown(&names).is_ok())
 }
 
 /// Returns whether the description supports this read against a server's local replica.
@@ -46,7 +46,7 @@ pub fn supports_own(description: &Description, read: &Op) -> bool {
 }
 
 impl RequestClient {
-    pub fn new(description: &'static Description, node: OnNode) -> Result<Self> {
+    pub fn new(description: &'static Description, node: NodeContext) -> Result<Self> {
         Ok(Self {
             description,
             node,
@@ -61,8 +61,8 @@ impl RequestClient {
         op: &Op,
         deadline: Duration,
     ) -> (Outcome, Option<ServerAnswer>) {
-        let ask = operations::name(op).and_then(|name| requests.get(name));
-        let Some(ask) = ask else {
+        let request = operations::name(op).and_then(|name| requests.get(name));
+        let Some(request) = request else {
             let reason = Reason::new(format!(
                 "unsupported: the description of {} has no {}",
                 self.description.system,
@@ -71,32 +71,38 @@ impl RequestClient {
             return (Outcome::Fail(reason), None);
         };
         let names = names_of(op, &self.node, deadline);
-        let server = self.node.server(ask.port);
-        if let Some(events) = &ask.events {
-            let given = events
-                .watch((ask, op), &mut self.connections, server, &names, deadline)
+        let server = self.node.server(request.port);
+        if let Some(events) = &request.events {
+            let result = events
+                .watch(
+                    (request, op),
+                    &mut self.connections,
+                    server,
+                    &names,
+                    deadline,
+                )
                 .await;
-            return (outcome(op, given), None);
+            return (outcome(op, result), None);
         }
-        let answer = ask
+        let response = request
             .send(&mut self.connections, server, &names, deadline)
             .await;
-        let outcome = match &answer {
+        let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
-            Ok(answer) if ask.done(answer, &names) => {
-                operations::outcome(op, ask.value.as_ref(), answer)
+            Ok(response) if request.done(response, &names) => {
+                operations::outcome(op, request.value.as_ref(), response)
             }
-            Ok(answer) => {
-                let mut refusals = ask.fail.0.iter().chain(&self.description.fail.0);
-                let failure = if refusals.any(|refusal| refusal.hold(answer, &names)) {
-                    Failure::definite(format!("refused: {}", answer.in_short()))
+            Ok(response) => {
+                let mut refusals = request.fail.0.iter().chain(&self.description.fail.0);
+                let failure = if refusals.any(|refusal| refusal.hold(response, &names)) {
+                    Failure::definite(format!("refused: {}", response.in_short()))
                 } else {
-                    Failure::indefinite(format!("answer: {}", answer.in_short()))
+                    Failure::indefinite(format!("answer: {}", response.in_short()))
                 };
                 failure.outcome(op)
             }
         };
-        (outcome, answer.ok())
+        (outcome, response.ok())
     }
 }
 
@@ -111,11 +117,11 @@ impl Client for RequestClient {
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         let ask = operations::name(op).and_then(|name| self.description.operations.get(name));
         let request = ask.and_then(|ask| ask.shown(&names_of(op, &self.node, deadline)).ok());
-        let (outcome, answer) = self
+        let (outcome, response) = self
             .perform(&self.description.operations, op, deadline)
             .await;
-        let answer = answer.map(|answer| answer.in_short());
-        (outcome, request.into_iter().chain(answer).collect())
+        let response = response.map(|response| response.in_short());
+        (outcome, request.into_iter().chain(response).collect())
     }
 
     async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {

@@ -1,6 +1,6 @@
 //! Runs one command on a node, and waits for its exit code.
 
-use super::on_node::OnNode;
+use super::node_context::NodeContext;
 use super::steps::StepError;
 use crate::{Result, last_words};
 use std::sync::Arc;
@@ -23,27 +23,25 @@ impl Drop for Running {
     }
 }
 
-impl OnNode {
+impl NodeContext {
     /// Runs a command with the store's programs.
-    pub(super) async fn run(&self, words: &[String]) -> Result<()> {
-        self.run_outside(&self.placed(words.to_vec(), None)?, &words.join(" "))
+    pub(super) async fn run(&self, argv: &[String]) -> Result<()> {
+        self.run_on_host(&self.in_context(argv.to_vec(), None)?, &argv.join(" "))
             .await
     }
 
     /// Runs a command with the programs of the node's machine, outside any container. Errors refer to it as `shown`.
-    pub(super) async fn run_outside(&self, words: &[String], shown: &str) -> Result<()> {
+    pub(super) async fn run_on_host(&self, argv: &[String], shown: &str) -> Result<()> {
         let declared = self.deployment.description.server.answers_within;
         let timeout = declared.map_or(PREPARE_TIMEOUT, |within| within.0.max(PREPARE_TIMEOUT));
-        Ok(self
-            .run_logged(words, shown, "prepare.log", timeout)
-            .await?)
+        Ok(self.run_logged(argv, shown, "prepare.log", timeout).await?)
     }
 
-    /// Like [`Self::run_outside`], with the output appended to the node's file `output`. Commands that run at the same time need
-    /// different files.
+    /// Like [`Self::run_on_host`], with the output appended to the node's file `output`. Commands that run at the same
+    /// time need different files.
     pub(super) async fn run_logged(
         &self,
-        words: &[String],
+        argv: &[String],
         shown: &str,
         output: &str,
         timeout: Duration,
@@ -63,7 +61,7 @@ impl OnNode {
         ];
         let program = self.as_user(Program {
             path: "/bin/sh".into(),
-            args: [&shell, words].concat(),
+            args: [&shell, argv].concat(),
             env: self.environment()?,
             log: log.clone(),
         });

@@ -1,11 +1,11 @@
 //! The state of a described system on the nodes of one environment.
 
-use super::answer::ServerAnswer;
 use super::description::Description;
 use super::installation::Installation;
+use super::node_context::NodeContext;
 use super::nodes;
-use super::on_node::OnNode;
-use super::status::{Told, Words};
+use super::response::ServerAnswer;
+use super::status::{ReportedStatus, Told};
 use crate::{Error, Result, ServerStatus, data_folder};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,11 +37,11 @@ pub(super) struct State {
     /// When each node's server was last started.
     pub(super) started: BTreeMap<NodeId, Instant>,
     /// The server that most recently claimed leadership.
-    leads: Option<NodeId>,
+    last_leader: Option<NodeId>,
     /// Maps the ids that servers use for each other to nodes.
     pub(super) names: BTreeMap<String, NodeId>,
     /// Cached status responses, by node and by index of the request in `server.status`.
-    pub(super) answers: BTreeMap<(NodeId, usize), (Instant, Arc<ServerAnswer>)>,
+    pub(super) cached_responses: BTreeMap<(NodeId, usize), (Instant, Arc<ServerAnswer>)>,
 }
 
 impl Deployment {
@@ -68,7 +68,7 @@ impl Deployment {
             )));
         }
         self.installation
-            .bring(self.description, env.nodes())
+            .upload(self.description, env.nodes())
             .await?;
         for node in env.nodes() {
             node.make_folder(&data_folder(node.as_ref())).await?;
@@ -88,16 +88,21 @@ impl Deployment {
 
     /// Returns the version that all nodes run, or a list by node if they differ.
     async fn versions(&self, env: &dyn Environment) -> Option<String> {
-        let asked = env
+        let queries = env
             .nodes()
             .iter()
             .map(|node| async { Some((node.id(), self.on(node.id()).ok()?.version().await?)) });
-        let said = Vec::from_iter(futures::future::join_all(asked).await.into_iter().flatten());
-        let (_, first) = said.first()?;
-        let each = said
+        let versions = Vec::from_iter(
+            futures::future::join_all(queries)
+                .await
+                .into_iter()
+                .flatten(),
+        );
+        let (_, first) = versions.first()?;
+        let each = versions
             .iter()
             .map(|(node, version)| format!("{node}: {version}"));
-        Some(if said.iter().all(|(_, version)| version == first) {
+        Some(if versions.iter().all(|(_, version)| version == first) {
             first.clone()
         } else {
             Vec::from_iter(each).join("; ")
@@ -110,7 +115,7 @@ impl Deployment {
         env.ok_or_else(|| Error::Failed(format!("{name} is not set up on any node yet")))
     }
 
-    pub fn on(&self, id: &NodeId) -> Result<OnNode> {
+    pub fn on(&self, id: &NodeId) -> Result<NodeContext> {
         let env = self.env()?;
         let position = env.nodes().iter().position(|node| node.id() == id);
         let position = position.ok_or_else(|| {
@@ -119,7 +124,7 @@ impl Deployment {
                 self.description.system
             ))
         })?;
-        Ok(OnNode {
+        Ok(NodeContext {
             deployment: self.clone(),
             node: Arc::clone(&env.nodes()[position]),
             env,
@@ -142,15 +147,15 @@ impl Deployment {
         let mut state = self.state.lock();
         state.wiped.clear();
         state.names.clear();
-        (state.leads, state.absent) = (None, None);
+        (state.last_leader, state.absent) = (None, None);
     }
 
     /// Converts a reported status, replacing server ids with node names.
-    pub fn translate(&self, id: &NodeId, words: Words) -> ServerStatus {
-        let Words {
+    pub fn translate(&self, id: &NodeId, reported: ReportedStatus) -> ServerStatus {
+        let ReportedStatus {
             mut status,
             id: own,
-        } = words;
+        } = reported;
         let mut state = self.state.lock();
         if let Some(own) = own {
             // A server that has been replaced has a new id.
@@ -163,15 +168,15 @@ impl Deployment {
             let node = state.names.get(&name).or_else(by_address);
             node.map_or(name, NodeId::to_string)
         };
-        let tells = self.description.server.tells(Told::Leader);
+        let reports_leader = self.description.server.tells(Told::Leader);
         status.leader = match status.role.as_str() {
             "leader" => Some(id.to_string()),
-            _ if tells => status.leader.map(node_of),
+            _ if reports_leader => status.leader.map(node_of),
             // The store does not report its leader, so assume that followers follow the last known one.
-            _ => state.leads.as_ref().map(NodeId::to_string),
+            _ => state.last_leader.as_ref().map(NodeId::to_string),
         };
         if status.role == "leader" {
-            state.leads = Some(id.clone());
+            state.last_leader = Some(id.clone());
         }
         status
     }

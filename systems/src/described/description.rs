@@ -9,8 +9,8 @@ mod setting;
 pub use extensions::{Extensions, LogRules};
 pub use setting::{Means, Setting};
 
-use super::answer::Conditions;
 use super::ask::{Ask, Several};
+use super::response::Conditions;
 use super::status::Told;
 use super::template::{Name, Template};
 use super::upkeep::Upkeep;
@@ -54,7 +54,7 @@ pub struct Description {
     pub maelstrom: Option<Maelstrom>,
     #[serde(default)]
     pub operations: BTreeMap<String, Ask>,
-    /// Reads that a server answers from its local replica. They are used to compare replicas.
+    /// Reads that a server serves from its local replica. They are used to compare replicas.
     #[serde(default)]
     pub own: BTreeMap<String, Ask>,
     pub client: Option<ClientProgram>,
@@ -124,9 +124,9 @@ pub struct Server {
 }
 
 impl Server {
-    pub(super) fn tells(&self, told: Told) -> bool {
-        let mut asks = self.status.0.iter();
-        asks.any(|ask| ask.tells.contains_key(&told))
+    pub(super) fn tells(&self, field: Told) -> bool {
+        let mut requests = self.status.0.iter();
+        requests.any(|request| request.tells.contains_key(&field))
     }
 
     /// Returns the templates of `files`, `environment` and `texts`.
@@ -254,16 +254,16 @@ impl Description {
     pub fn open(path: &Path) -> Result<&'static Self> {
         static READ: LazyLock<Mutex<HashMap<PathBuf, &'static Description>>> =
             LazyLock::new(Mutex::default);
-        let wrong =
+        let to_error =
             |error: &dyn std::fmt::Display| Error::Setting(format!("{}: {error}", path.display()));
-        let text = text::input::settings(path).map_err(|error| wrong(&error))?;
+        let text = text::input::settings(path).map_err(|error| to_error(&error))?;
         let mut read = READ.lock();
         if let Some(known) = read.get(path).filter(|known| known.text == text) {
             return Ok(known);
         }
         let mut description = Self::parse(&text, &path.display().to_string())?;
-        let folder = std::path::absolute(path).map_err(|error| wrong(&error))?;
-        description.folder = folder.parent().map(Path::to_owned).unwrap_or_default();
+        let dir = std::path::absolute(path).map_err(|error| to_error(&error))?;
+        description.folder = dir.parent().map(Path::to_owned).unwrap_or_default();
         description.expand_here();
         let kept: &'static Self = Box::leak(Box::new(description));
         read.insert(path.to_owned(), kept);
@@ -272,9 +272,9 @@ impl Description {
 
     /// Parses a description. `origin` names its source in errors.
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
-        let wrong = |error: text::yaml::Error| Error::Setting(error.to_string());
-        let document = Document::new(text, origin).map_err(wrong)?;
-        let extensions::Core(mut description) = document.read().map_err(wrong)?;
+        let to_error = |error: text::yaml::Error| Error::Setting(error.to_string());
+        let document = Document::new(text, origin).map_err(to_error)?;
+        let extensions::Core(mut description) = document.read().map_err(to_error)?;
         let extensions = Extensions::parse(text, origin)?;
         if let Some(backup) = &extensions.backup {
             backup.add_settings(&mut description.settings);
@@ -296,7 +296,7 @@ impl Description {
             Err((path, problem)) => {
                 let nearest = path.rsplit_once('.').map_or("", |(parent, _)| parent);
                 let problem = format!("{path}: {problem}");
-                Err(wrong(document.refuse(&[&path, nearest], problem)))
+                Err(to_error(document.refuse(&[&path, nearest], problem)))
             }
         }
     }

@@ -5,12 +5,12 @@ use testbed::Signal;
 use testbed::loopback::Loopback;
 
 #[tokio::test]
-async fn a_helper_that_ends_is_started_again_until_its_server_ends() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("a.yaml");
+async fn a_helper_is_restarted_until_its_server_exits() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a.yaml");
     let text = "system: a\nport: 80\nserver: {start: [sleep, 60], helpers: {it's one: [echo, again]}}\noperations: {read: {get: /}}";
     std::fs::write(&file, text).unwrap();
-    let env = Loopback::new(1, folder.path()).await.unwrap();
+    let env = Loopback::new(1, dir.path()).await.unwrap();
     let deployment = Deployment::new(Description::open(&file).unwrap(), BTreeMap::new());
     deployment.begin(env.clone()).await.unwrap();
     let node = deployment.on(&NodeId::new("n1")).unwrap();
@@ -50,33 +50,33 @@ async fn a_helper_that_ends_is_started_again_until_its_server_ends() {
 }
 
 #[tokio::test]
-async fn an_ordinary_user_has_no_rights_and_other_process_numbers_at_each_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("a.yaml");
-    let says = "sh -c 'echo $$ $(id -u) $(grep CapEff /proc/self/status)'; sleep 60";
+async fn an_ordinary_user_has_no_capabilities_and_new_pids_at_each_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a.yaml");
+    let script = "sh -c 'echo $$ $(id -u) $(grep CapEff /proc/self/status)'; sleep 60";
     let text = format!(
-        "system: a\nport: 80\nserver: {{user: ordinary, start: [sh, -c, \"{says}\"]}}\noperations: {{read: {{get: /}}}}"
+        "system: a\nport: 80\nserver: {{user: ordinary, start: [sh, -c, \"{script}\"]}}\noperations: {{read: {{get: /}}}}"
     );
     std::fs::write(&file, text).unwrap();
-    let env = Loopback::new(1, folder.path()).await.unwrap();
+    let env = Loopback::new(1, dir.path()).await.unwrap();
     let deployment = Deployment::new(Description::open(&file).unwrap(), BTreeMap::new());
     deployment.begin(env.clone()).await.unwrap();
     let node = deployment.on(&NodeId::new("n1")).unwrap();
     let sh = find("sh", Path::new("/"), &[]).unwrap();
     let log = node.node().dir().join("a.log");
-    let said = || std::fs::read_to_string(&log).unwrap_or_default();
+    let output = || std::fs::read_to_string(&log).unwrap_or_default();
     for start in 1..=2 {
         let server = node.server_program(&sh).unwrap();
         let server = node.node().spawn(&server).await.unwrap();
         let began = Instant::now();
-        while said().lines().count() < start {
-            assert!(began.elapsed() < Duration::from_secs(20), "{}", said());
+        while output().lines().count() < start {
+            assert!(began.elapsed() < Duration::from_secs(20), "{}", output());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         node.node().signal(&server, Signal::Kill).await.unwrap();
     }
-    let said = said();
-    let numbers: Vec<u64> = said
+    let output = output();
+    let numbers: Vec<u64> = output
         .lines()
         .map(|line| {
             let (number, rights) = line.split_once(' ').unwrap();
@@ -85,8 +85,8 @@ async fn an_ordinary_user_has_no_rights_and_other_process_numbers_at_each_start(
         })
         .collect();
     assert!(
-        numbers.iter().all(|number| *number > FIRST_NUMBER),
-        "{said}"
+        numbers.iter().all(|number| *number > MIN_FIRST_PID),
+        "{output}"
     );
     assert_ne!(numbers[0], numbers[1]);
     env.teardown().await.unwrap();

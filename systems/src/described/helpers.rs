@@ -7,11 +7,11 @@ use testbed::{Node, Process, ProcessState, Program, Signal};
 use text::shell::{command, quoted};
 
 /// Command prefix that kills a helper when the server exits, for whatever reason.
-const TIED: &str = "setpriv --pdeathsig KILL --";
+const KILL_WITH_PARENT: &str = "setpriv --pdeathsig KILL --";
 
 /// Runs a helper and restarts it one second after each exit, until SIGTERM. Each start appends a line to the file `$0`
 /// with the machine's uptime. On exit, the uptime and the exit code are added to that line.
-const KEPT: &str = r#"trap exit TERM; while :; do
+const RESTART_LOOP: &str = r#"trap exit TERM; while :; do
 read now rest < /proc/uptime; printf "\n%s" $now >> "$0"
 setpriv --pdeathsig KILL -- "$@"; code=$?
 read now rest < /proc/uptime; printf " %s %s" $now $code >> "$0"
@@ -21,14 +21,14 @@ sleep 1; done"#;
 const APPEND: &str = "(trap '' TERM; exec cat)";
 
 /// A helper is in a crash loop after this many consecutive failures soon after starting.
-const FAILURES: usize = 3;
+const CRASH_LOOP_FAILURES: usize = 3;
 
 /// Returns the shell command that keeps a helper running on the node whose directory is `dir`.
-pub fn keep(dir: &Path, name: &str, words: &[String]) -> String {
+pub fn keep(dir: &Path, name: &str, argv: &[String]) -> String {
     let file = |kind| quoted(&dir.join(format!("{name}.{kind}")).display().to_string());
-    let words = command(words.iter().map(String::as_str));
+    let argv = command(argv.iter().map(String::as_str));
     format!(
-        "{TIED} /bin/sh -c '{KEPT}' {} {words} 2>&1 | {APPEND} >> {} &\n",
+        "{KILL_WITH_PARENT} /bin/sh -c '{RESTART_LOOP}' {} {argv} 2>&1 | {APPEND} >> {} &\n",
         file("starts"),
         file("log")
     )
@@ -68,29 +68,31 @@ pub async fn signal(
     let process = node.spawn(&script).await?;
     node.await_state(&process, ProcessState::Gone, Duration::from_secs(60))
         .await?;
-    let said = node.read(&script.log, None, last_words::BYTES).await?;
-    let said = String::from_utf8_lossy(&said);
-    let said = said.lines().last().unwrap_or_default();
-    let pid = said.strip_prefix("done ").and_then(|pid| pid.parse().ok());
-    pid.ok_or_else(|| crate::Error::Failed(format!("{}: the helper `{name}`: {said}", node.id())))
+    let output = node.read(&script.log, None, last_words::BYTES).await?;
+    let output = String::from_utf8_lossy(&output);
+    let output = output.lines().last().unwrap_or_default();
+    let pid = output
+        .strip_prefix("done ")
+        .and_then(|pid| pid.parse().ok());
+    pid.ok_or_else(|| crate::Error::Failed(format!("{}: the helper `{name}`: {output}", node.id())))
 }
 
 /// Returns a message with the end of the helper's log if it is in a crash loop. A run longer than `start` counts as a
 /// successful start.
-pub fn failure(node: &super::OnNode, name: &str, start: Duration) -> Option<String> {
+pub fn failure(node: &super::NodeContext, name: &str, start: Duration) -> Option<String> {
     let dir = node.node().dir();
-    let starts = node.glance(&dir.join(format!("{name}.starts")))?;
-    let now = *numbers(&node.glance(Path::new("/proc/uptime"))?).first()?;
+    let starts = node.read_tail_blocking(&dir.join(format!("{name}.starts")))?;
+    let now = *numbers(&node.read_tail_blocking(Path::new("/proc/uptime"))?).first()?;
     let code = failing(&starts, now, start.as_secs_f64())?;
     let log = dir.join(format!("{name}.log"));
-    let said = last_words::of(&node.glance(&log)?);
-    let said = if said.is_empty() {
+    let output = last_words::of(&node.read_tail_blocking(&log)?);
+    let output = if output.is_empty() {
         "is empty".to_owned()
     } else {
-        format!("ends:\n{said}")
+        format!("ends:\n{output}")
     };
     Some(format!(
-        "the helper `{name}` keeps exiting with code {code}; its log {} {said}",
+        "the helper `{name}` keeps exiting with code {code}; its log {} {output}",
         log.display()
     ))
 }
@@ -103,18 +105,19 @@ fn numbers(line: &str) -> Vec<f64> {
 
 /// Returns the last exit code if the most recent starts all failed and the current run has not clearly outlived them.
 fn failing(starts: &str, now: f64, start: f64) -> Option<f64> {
-    let lives = || starts.lines().rev().map(numbers);
-    let ended = lives().filter_map(|life| <[f64; 3]>::try_from(life).ok());
+    let starts_newest_first = || starts.lines().rev().map(numbers);
+    let ended = starts_newest_first().filter_map(|run| <[f64; 3]>::try_from(run).ok());
     let failed: Vec<_> = ended
-        .take(FAILURES)
+        .take(CRASH_LOOP_FAILURES)
         .filter(|[from, to, code]| *code != 0.0 && to - from < start)
         .collect();
     let shortest = failed
         .iter()
         .map(|[from, to, _]| to - from)
         .reduce(f64::min)?;
-    let runs = matches!(lives().next()?[..], [since] if now - since > 2.0 * shortest + 1.0);
-    (failed.len() == FAILURES && !runs).then_some(failed[0][2])
+    let runs =
+        matches!(starts_newest_first().next()?[..], [since] if now - since > 2.0 * shortest + 1.0);
+    (failed.len() == CRASH_LOOP_FAILURES && !runs).then_some(failed[0][2])
 }
 
 #[cfg(test)]
@@ -131,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_helper_fails_if_it_keeps_ending_badly_and_has_not_recovered() {
+    fn a_crash_loop_is_reported_unless_the_helper_has_recovered() {
         let at = |starts, now| super::failing(starts, now, 15.0);
         assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 7", 3.5), Some(7.0));
         assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 4.1), Some(2.0));

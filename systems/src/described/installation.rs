@@ -30,12 +30,12 @@ pub struct Installation {
     client_files: BTreeSet<PathBuf>,
     /// The version that the store reported.
     pub version: OnceLock<Option<String>>,
-    brought: Mutex<BTreeMap<NodeId, Brought>>,
+    remote_paths: Mutex<BTreeMap<NodeId, RemotePaths>>,
 }
 
 /// The paths of uploaded files on a remote machine.
 #[derive(Clone, Default)]
-pub struct Brought {
+pub struct RemotePaths {
     pub root: Option<PathBuf>,
     /// The directory under which uploaded files keep their local absolute paths.
     pub files: Option<PathBuf>,
@@ -46,12 +46,12 @@ pub struct Brought {
 impl Description {
     /// Returns the source of the nodes' root file system, if the description sets `image` or `root`.
     pub fn source(&self) -> Option<Source> {
-        let folder = |root| Source::Folder(self.folder.join(root).components().collect());
+        let dir = |root| Source::Folder(self.folder.join(root).components().collect());
         let image = self
             .image
             .as_ref()
             .map(|name| Source::of(name, &self.folder));
-        image.or(self.root.as_ref().map(folder))
+        image.or(self.root.as_ref().map(dir))
     }
 
     /// Returns `image` or `root` as written in the file.
@@ -59,7 +59,7 @@ impl Description {
         self.image.as_deref().or(self.root.as_deref())
     }
 
-    pub(super) fn of_image(&self, what: impl std::fmt::Display) -> Error {
+    pub(super) fn image_error(&self, what: impl std::fmt::Display) -> Error {
         let field = if self.image.is_some() {
             "image"
         } else {
@@ -78,18 +78,18 @@ impl Installation {
         binary: Option<&Path>,
         elsewhere: bool,
     ) -> Result<Self> {
-        let tell = |what: &str| {
+        let progress = |what: &str| {
             eprintln!(
                 "{}",
-                text::shown::lines(&description.of_image(what).to_string())
+                text::shown::lines(&description.image_error(what).to_string())
             )
         };
         let image = description
             .source()
-            .map(|source| Image::open(&source, &tell));
+            .map(|source| Image::open(&source, &progress));
         let image = image
             .transpose()
-            .map_err(|error| description.of_image(error))?;
+            .map_err(|error| description.image_error(error))?;
         if image.is_none() && !elsewhere {
             return Ok(Self::default());
         }
@@ -97,13 +97,13 @@ impl Installation {
         files.extend(binary.map(Path::to_owned));
         if let Some(image) = &image {
             if binary.is_some() {
-                return Err(description.of_image(
+                return Err(description.image_error(
                     "the image's own program is tested; --binary is only for stores without an image",
                 ));
             }
-            if let Some(processor) = foreign(image).filter(|_| !elsewhere) {
+            if let Some(processor) = foreign_arch(image).filter(|_| !elsewhere) {
                 let own = std::env::consts::ARCH;
-                return Err(description.of_image(format!(
+                return Err(description.image_error(format!(
                     "it is built for {processor}, but this machine is {own}"
                 )));
             }
@@ -146,7 +146,7 @@ impl Installation {
                     container_of(description, image, Path::new(""))?.user.0 != 0;
             }
             None => {
-                required.installed = programs::on_hosts(description, settings);
+                required.installed = programs::required_on_hosts(description, settings);
                 if self.files.contains(program) {
                     required
                         .installed
@@ -185,7 +185,7 @@ impl Installation {
     }
 
     /// Uploads the image and the files that remote machines lack.
-    pub async fn bring(&self, description: &Description, nodes: &[Arc<dyn Node>]) -> Result<()> {
+    pub async fn upload(&self, description: &Description, nodes: &[Arc<dyn Node>]) -> Result<()> {
         if !self.elsewhere {
             return Ok(());
         }
@@ -196,30 +196,37 @@ impl Installation {
             .as_ref()
             .map(|image| Tree::of(&image.root).map(Arc::new));
         let root = &root.transpose().map_err(unreadable)?;
-        let bringing = nodes.iter().map(|node| async move {
-            let mut brought = Brought::default();
+        let uploads = nodes.iter().map(|node| async move {
+            let mut remote_paths = RemotePaths::default();
             if let (Some(image), Some(root)) = (&self.image, root) {
-                brought.root = Some(node.install_tree("image", &image.id, root.clone()).await?);
+                remote_paths.root =
+                    Some(node.install_tree("image", &image.id, root.clone()).await?);
             }
             if !self.files.is_empty() {
-                brought.files = Some(node.install_tree("files", sha256, files.clone()).await?);
+                remote_paths.files = Some(node.install_tree("files", sha256, files.clone()).await?);
             }
             if description.maelstrom.is_some() {
                 let own = std::env::current_exe().map_err(unreadable)?;
-                brought.shakedown = Some(node.install(&own).await?);
+                remote_paths.shakedown = Some(node.install(&own).await?);
             }
-            self.brought.lock().insert(node.id().clone(), brought);
+            self.remote_paths
+                .lock()
+                .insert(node.id().clone(), remote_paths);
             Ok(())
         });
         // Wait for all uploads, even after an error: files that arrive during a machine's cleanup would be left behind.
-        futures::future::join_all(bringing)
+        futures::future::join_all(uploads)
             .await
             .into_iter()
             .collect()
     }
 
-    pub fn brought(&self, node: &NodeId) -> Brought {
-        self.brought.lock().get(node).cloned().unwrap_or_default()
+    pub fn remote_paths(&self, node: &NodeId) -> RemotePaths {
+        self.remote_paths
+            .lock()
+            .get(node)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Returns the container for the client program, if the image contains the program and can run on this machine. The
@@ -230,7 +237,8 @@ impl Installation {
         program: &str,
     ) -> Result<Option<Container>> {
         let runs = |image: &&Image| {
-            foreign(image).is_none() && image.find(program, &path(description, image)).is_some()
+            foreign_arch(image).is_none()
+                && image.find(program, &path(description, image)).is_some()
         };
         let Some(image) = self.image.as_ref().filter(runs) else {
             return Ok(None);
@@ -247,15 +255,18 @@ impl Installation {
         settings: &BTreeMap<String, String>,
         program: &Path,
     ) -> Option<String> {
-        let image = self.image.as_ref().filter(|image| foreign(image).is_none());
+        let image = self
+            .image
+            .as_ref()
+            .filter(|image| foreign_arch(image).is_none());
         if image.is_none() && self.elsewhere {
             return self.version.get()?.clone();
         }
-        let ask = || match image {
+        let query = || match image {
             Some(image) => self.version_of(description, settings, image),
             None => programs::version(description, settings, program),
         };
-        self.version.get_or_init(ask).clone()
+        self.version.get_or_init(query).clone()
     }
 
     fn version_of(
@@ -265,18 +276,18 @@ impl Installation {
         image: &Image,
     ) -> Option<String> {
         let names = StaticNames::new(description, settings);
-        let words = fill_all(&description.server.version, &names);
-        let words = words.ok().filter(|words| !words.is_empty())?;
-        let folder = tempfile::tempdir().ok()?;
-        let mut container = container_of(description, image, folder.path()).ok()?;
+        let argv = fill_all(&description.server.version, &names);
+        let argv = argv.ok().filter(|argv| !argv.is_empty())?;
+        let dir = tempfile::tempdir().ok()?;
+        let mut container = container_of(description, image, dir.path()).ok()?;
         container.visible.extend(self.files.iter().cloned());
         container.workdir = description.folder.clone();
-        let words = container.command(&container::own_program(), words).ok()?;
-        let said = Command::new("timeout")
+        let argv = container.command(&container::own_program(), argv).ok()?;
+        let output = Command::new("timeout")
             .args(["-s", "KILL", "60"])
-            .args(words)
+            .args(argv)
             .output();
-        programs::first_line(&said.ok()?.stdout)
+        programs::first_line(&output.ok()?.stdout)
     }
 
     /// Returns the local file whose hash identifies what is tested, or `None` if the store is installed on remote
@@ -308,22 +319,22 @@ impl Installation {
 }
 
 /// Returns a local container of the image that keeps its changes in the given directory.
-pub fn container_of(description: &Description, image: &Image, folder: &Path) -> Result<Container> {
+pub fn container_of(description: &Description, image: &Image, dir: &Path) -> Result<Container> {
     let user = image.user(description.server.user == User::Ordinary);
-    let (user, home) = user.map_err(|error| description.of_image(error))?;
+    let (user, home) = user.map_err(|error| description.image_error(error))?;
     let mut variables = vec![("HOME".to_owned(), home)];
     variables.extend(image.defaults.variables());
     variables.push(("PATH".into(), path(description, image)));
     Ok(Container {
         root: image.root.clone(),
-        folder: folder.to_owned(),
+        folder: dir.to_owned(),
         user,
         hostname: "localhost".into(),
         hosts: Vec::new(),
         visible: Vec::new(),
         mounts: Vec::new(),
         variables,
-        workdir: folder.to_owned(),
+        workdir: dir.to_owned(),
     })
 }
 
@@ -333,7 +344,7 @@ fn path(description: &Description, image: &Image) -> String {
     let own = server
         .paths
         .iter()
-        .map(|folder| programs::newest(&image.root, folder).display().to_string());
+        .map(|dir| programs::newest(&image.root, dir).display().to_string());
     let named = server
         .environment
         .get("PATH")
@@ -342,7 +353,7 @@ fn path(description: &Description, image: &Image) -> String {
 }
 
 /// Returns the image's CPU architecture if it differs from this machine's.
-fn foreign(image: &Image) -> Option<&str> {
+fn foreign_arch(image: &Image) -> Option<&str> {
     image
         .processor
         .as_deref()
@@ -361,10 +372,9 @@ fn check_programs_of_node(
     image: &Image,
     server: &Resolved,
 ) -> Result<()> {
-    let plain = |words: &Vec<_>| {
+    let plain = |argv: &Vec<_>| {
         Vec::from_iter(
-            words
-                .iter()
+            argv.iter()
                 .map(|word| programs::outline(word, &BTreeMap::new())),
         )
     };
@@ -373,7 +383,7 @@ fn check_programs_of_node(
         .command(server.entrypoint.map(plain), plain(server.start));
     if start.first().is_none_or(|word| word.starts_with('-')) {
         return Err(description
-            .of_image("it has no default command, so `server.start` must begin with one"));
+            .image_error("it has no default command, so `server.start` must begin with one"));
     }
     let path = path(description, image);
     let commands = programs::commands(description)
@@ -384,10 +394,10 @@ fn check_programs_of_node(
         server
             .mounts
             .keys()
-            .any(|place| Path::new(word).starts_with(place))
+            .any(|mount_point| Path::new(word).starts_with(mount_point))
     };
     let missing: BTreeSet<String> = commands
-        .filter_map(|words| words.into_iter().next())
+        .filter_map(|argv| argv.into_iter().next())
         .filter(|word| {
             programs::is_installed(word) && !is_mounted(word) && image.find(word, &path).is_none()
         })
@@ -395,7 +405,7 @@ fn check_programs_of_node(
     if missing.is_empty() {
         container_of(description, image, Path::new("")).map(drop)
     } else {
-        Err(description.of_image(format!(
+        Err(description.image_error(format!(
             "it has no program `{}`; its PATH is {path}, and its files are in {}",
             Vec::from_iter(missing).join("`, `"),
             image.root.display()

@@ -18,18 +18,18 @@ pub fn find(
         .filter_map(|pattern| pattern.fill(&StaticNames::new(description, settings)).ok());
     let filled: Vec<String> = filled.collect();
     // Servers run in their own directories, where a relative path would resolve differently.
-    let whole = || {
+    let absolute = || {
         filled
             .iter()
             .map(Path::new)
             .filter(|path| path.is_absolute())
     };
-    let found = whole().find_map(matching);
+    let found = absolute().find_map(matching);
     if found.is_some() || patterns.is_empty() {
         return Ok(found);
     }
     let remedy = remedy(description);
-    let problem = match whole().next() {
+    let problem = match absolute().next() {
         Some(_) => "is not installed",
         None => "is not an absolute path",
     };
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_archive_is_found_in_any_version_or_the_error_says_what_to_set() {
+    fn a_jar_is_found_in_any_version_or_the_error_names_the_setting() {
         let mut shipped = crate::described::shipped::all().iter();
         let kafka = shipped.find(|one| one.system == "kafka").unwrap();
         let at = |home: &Path| find(kafka, &[("home".into(), home.display().to_string())].into());

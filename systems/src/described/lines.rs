@@ -10,16 +10,16 @@
 mod pool;
 mod process;
 
-pub use pool::Programs;
+pub use pool::ClientPool;
 
-use super::on_node::OnNode;
+use super::node_context::NodeContext;
 use crate::request::Failure;
 use crate::{Client, Result};
 use async_trait::async_trait;
 use checker::history::jsonl::single;
 use checker::{Op, Outcome, Reason, Ret, Value, store};
-use pool::Seat;
-use process::ProgramAnswer;
+use pool::Slot;
+use process::ProgramResponse;
 use serde_json::Value as Json;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,28 +27,35 @@ use std::time::Duration;
 
 /// How long after its deadline a response may still arrive.
 const GRACE: Duration = Duration::from_millis(200);
-const NO_ANSWER: &str =
+const NO_RESPONSE: &str =
     "timeout: no response from the client program; does it flush its output after each line?";
 
 pub struct LinesClient {
-    programs: Arc<Programs>,
-    node: OnNode,
-    seat: Option<Seat>,
+    programs: Arc<ClientPool>,
+    node: NodeContext,
+    slot: Option<Slot>,
     /// Whether the next request tells the program to open a new connection.
     fresh: bool,
 }
 
 impl LinesClient {
-    pub fn new(programs: Arc<Programs>, node: OnNode) -> Self {
+    pub fn new(programs: Arc<ClientPool>, node: NodeContext) -> Self {
         Self {
             programs,
             node,
-            seat: None,
+            slot: None,
             fresh: false,
         }
     }
 
-    fn request(&self, id: u64, client: u64, asked: &str, own: bool, deadline: Duration) -> String {
+    fn request(
+        &self,
+        id: u64,
+        client: u64,
+        operation: &str,
+        own: bool,
+        deadline: Duration,
+    ) -> String {
         let mut fields = serde_json::json!({
             "node": self.node.node().id().as_str(),
             "address": self.node.server(None).to_string(),
@@ -62,28 +69,28 @@ impl LinesClient {
         let own = if own { ",\"own\":true" } else { "" };
         let fields = fields.to_string();
         format!(
-            "{{\"id\":{id},\"client\":{client},{asked}{own}{fresh},{}\n",
+            "{{\"id\":{id},\"client\":{client},{operation}{own}{fresh},{}\n",
             &fields[1..]
         )
     }
 }
 
 /// Converts a response to the outcome of the operation.
-fn understand(op: &Op, answer: &Json) -> std::result::Result<Outcome, String> {
-    let said = answer.get("error").map(|error| match error {
+fn parse_outcome(op: &Op, response: &Json) -> std::result::Result<Outcome, String> {
+    let message = response.get("error").map(|error| match error {
         Json::String(text) => text.clone(),
         other => other.to_string(),
     });
-    let reason = Reason::new(said.unwrap_or_else(|| "no reason given".into()));
-    Ok(match answer.get("type").and_then(Json::as_str) {
+    let reason = Reason::new(message.unwrap_or_else(|| "no reason given".into()));
+    Ok(match response.get("type").and_then(Json::as_str) {
         Some("ok") if op.gives_nothing() => Outcome::Ok(Ret::Done),
         Some("ok") => {
-            let value = numbers(answer.get("value").cloned().unwrap_or_default());
+            let value = numbers(response.get("value").cloned().unwrap_or_default());
             Outcome::Ok(match single::given(op, &value)? {
                 Ret::Value(Value::Nil) if op.is_read_only() => {
                     Ret::Value(op.key().map_or(Value::Nil, store::unwritten))
                 }
-                given => given,
+                result => result,
             })
         }
         Some("fail") if reason.code() == "unsupported" => {
@@ -109,28 +116,31 @@ fn numbers(value: Json) -> Json {
 
 impl LinesClient {
     /// Sends a request to the process that this client used last, if it is still alive. Returns the request line and
-    /// the result of [`process::Running::ask`]. Fails if no process is available.
+    /// the result of [`process::ClientProcess::send`]. Fails if no process is available.
     async fn exchange(
         &mut self,
-        asked: &str,
+        operation: &str,
         own: bool,
         deadline: Duration,
-    ) -> Result<(String, std::result::Result<Option<ProgramAnswer>, Failure>)> {
-        let kept = self.seat.take().filter(|seat| !seat.process.has_ended());
+    ) -> Result<(
+        String,
+        std::result::Result<Option<ProgramResponse>, Failure>,
+    )> {
+        let kept = self.slot.take().filter(|slot| !slot.process.has_exited());
         // The previous user of another slot may have left a connection open.
         self.fresh |= kept.is_none();
-        let seat = kept.map_or_else(|| self.programs.take(), Ok)?;
+        let slot = kept.map_or_else(|| self.programs.take(), Ok)?;
         let id = self.programs.requests.fetch_add(1, Ordering::Relaxed);
-        let request = self.request(id, seat.number, asked, own, deadline);
-        let answer = seat.process.ask(id, &request, deadline + GRACE).await;
+        let request = self.request(id, slot.number, operation, own, deadline);
+        let response = slot.process.send(id, &request, deadline + GRACE).await;
         self.fresh = false;
-        let is_hung = || seat.process.silent_for() >= self.programs.silence;
-        match answer {
+        let is_hung = || slot.process.silent_for() >= self.programs.hang_timeout;
+        match response {
             Err(_) => {}
-            Ok(None) if is_hung() => self.programs.replace(seat),
-            Ok(_) => self.seat = Some(seat),
+            Ok(None) if is_hung() => self.programs.replace(slot),
+            Ok(_) => self.slot = Some(slot),
         }
-        Ok((request, answer))
+        Ok((request, response))
     }
 
     /// Performs an operation, and returns its outcome, the request line and the response, if any.
@@ -139,45 +149,46 @@ impl LinesClient {
         op: &Op,
         own: bool,
         deadline: Duration,
-    ) -> (Outcome, String, Option<ProgramAnswer>) {
-        let (request, answer) = match self.exchange(&single::asked(op), own, deadline).await {
+    ) -> (Outcome, String, Option<ProgramResponse>) {
+        let (request, response) = match self.exchange(&single::asked(op), own, deadline).await {
             Ok(exchanged) => exchanged,
             Err(error) => (
                 String::new(),
                 Err(Failure::definite(format!("client: {error}"))),
             ),
         };
-        let outcome = match &answer {
+        let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
-            Ok(None) => Failure::indefinite(NO_ANSWER).outcome(op),
-            Ok(Some(Err(why))) => Failure::bad_answer(why).outcome(op),
-            Ok(Some(Ok(answer))) => understand(op, answer).unwrap_or_else(|why| {
+            Ok(None) => Failure::indefinite(NO_RESPONSE).outcome(op),
+            Ok(Some(Err(why))) => Failure::bad_response(why).outcome(op),
+            Ok(Some(Ok(response))) => parse_outcome(op, response).unwrap_or_else(|why| {
                 let record = &self.programs.record;
-                record.misunderstood(format!("{answer} ({why})"));
-                Failure::bad_answer(why).outcome(op)
+                record.misunderstood(format!("{response} ({why})"));
+                Failure::bad_response(why).outcome(op)
             }),
         };
-        (outcome, request, answer.ok().flatten())
+        (outcome, request, response.ok().flatten())
     }
 
     /// Sends a control request, such as a status poll. The first argument is `f`, and the others are `value`.
     pub async fn call(
         &mut self,
-        words: &[String],
+        argv: &[String],
         limit: Duration,
     ) -> std::result::Result<Json, String> {
-        let (f, value) = (Json::from(words[0].as_str()), Json::from(&words[1..]));
-        let asked = format!(r#""f":{f},"value":{value}"#);
-        let exchanged = self.exchange(&asked, false, limit).await;
-        let (_, answer) = exchanged.map_err(|error| error.to_string())?;
-        let answer = answer.map_err(|failure| format!("{}; see client.log", failure.reason()))?;
-        let answer = answer.ok_or("no response from the client program")??;
-        if answer["type"] == "ok" {
-            Ok(answer["value"].clone())
+        let (f, value) = (Json::from(argv[0].as_str()), Json::from(&argv[1..]));
+        let operation = format!(r#""f":{f},"value":{value}"#);
+        let exchanged = self.exchange(&operation, false, limit).await;
+        let (_, response) = exchanged.map_err(|error| error.to_string())?;
+        let response =
+            response.map_err(|failure| format!("{}; see client.log", failure.reason()))?;
+        let response = response.ok_or("no response from the client program")??;
+        if response["type"] == "ok" {
+            Ok(response["value"].clone())
         } else {
-            Err(answer["error"]
+            Err(response["error"]
                 .as_str()
-                .map_or_else(|| answer.to_string(), str::to_owned))
+                .map_or_else(|| response.to_string(), str::to_owned))
         }
     }
 }
@@ -189,11 +200,11 @@ impl Client for LinesClient {
     }
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
-        let (outcome, request, answer) = self.perform(op, false, deadline).await;
-        let answer =
-            answer.map(|answer| answer.map_or_else(|why| why, |answer| answer.to_string()));
+        let (outcome, request, response) = self.perform(op, false, deadline).await;
+        let response = response
+            .map(|response| response.map_or_else(|why| why, |response| response.to_string()));
         let request = Some(request.trim_end().to_owned());
-        (outcome, request.into_iter().chain(answer).collect())
+        (outcome, request.into_iter().chain(response).collect())
     }
 
     async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
@@ -207,8 +218,8 @@ impl Client for LinesClient {
 
 impl Drop for LinesClient {
     fn drop(&mut self) {
-        if let Some(seat) = self.seat.take() {
-            self.programs.idle.lock().push(seat);
+        if let Some(slot) = self.slot.take() {
+            self.programs.idle.lock().push(slot);
         }
     }
 }

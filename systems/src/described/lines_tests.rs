@@ -1,5 +1,5 @@
 use super::super::deployment::Deployment;
-use super::pool::SILENCE;
+use super::pool::HANG_TIMEOUT;
 use super::*;
 use crate::described::Description;
 use std::collections::BTreeMap;
@@ -9,39 +9,37 @@ use testbed::{Environment, NodeId};
 
 const DEADLINE: Duration = Duration::from_millis(300);
 /// Long enough for a program to start on a busy machine.
-const PATIENT: Duration = Duration::from_secs(20);
+const LONG_DEADLINE: Duration = Duration::from_secs(20);
 
-struct Place {
-    programs: Arc<Programs>,
+struct Fixture {
+    programs: Arc<ClientPool>,
     client: LinesClient,
     env: Arc<Loopback>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 /// Creates a client whose program runs this shell code for each line that it reads. `$id` is the request id.
-async fn place(manner: &str) -> Place {
-    let folder = tempfile::tempdir().unwrap();
+async fn fixture(handler: &str) -> Fixture {
+    let dir = tempfile::tempdir().unwrap();
     let script = format!(
-        "while read -r line; do\nid=${{line#*'\"id\":'}}; id=${{id%%,*}}\n{manner}\ndone\n"
+        "while read -r line; do\nid=${{line#*'\"id\":'}}; id=${{id%%,*}}\n{handler}\ndone\n"
     );
-    std::fs::write(folder.path().join("client.sh"), script).unwrap();
+    std::fs::write(dir.path().join("client.sh"), script).unwrap();
     let text = "system: a\nport: 80\nserver: {start: [a]}\nclient: {program: [sh, client.sh], operations: [read, write]}";
-    let file = folder.path().join("a.yaml");
+    let file = dir.path().join("a.yaml");
     std::fs::write(&file, text).unwrap();
     let description = Description::open(&file).unwrap();
-    let env = Loopback::new(1, &folder.path().join("nodes"))
-        .await
-        .unwrap();
+    let env = Loopback::new(1, &dir.path().join("nodes")).await.unwrap();
     let deployment = Deployment::new(description, BTreeMap::new());
     deployment.begin(env.clone()).await.unwrap();
     let programs =
-        Arc::new(Programs::new(description, &BTreeMap::new(), &Default::default()).unwrap());
+        Arc::new(ClientPool::new(description, &BTreeMap::new(), &Default::default()).unwrap());
     let node = deployment.on(&NodeId::new("n1")).unwrap();
-    Place {
+    Fixture {
         client: LinesClient::new(Arc::clone(&programs), node),
         programs,
         env,
-        folder,
+        dir,
     }
 }
 
@@ -61,8 +59,8 @@ fn is_unknown(outcome: &Outcome, why: &str) -> bool {
 }
 
 #[tokio::test]
-async fn answers_are_taken_for_what_they_say() {
-    let mut place = place(
+async fn responses_are_mapped_to_outcomes() {
+    let mut fixture = fixture(
         r#"case $line in
             *write*) echo "{\"id\":$id,\"type\":\"ok\"}" ;;
             *'"fresh":true'*) echo "{\"id\":$id,\"type\":\"ok\",\"value\":\"5\"}" ;;
@@ -70,27 +68,27 @@ async fn answers_are_taken_for_what_they_say() {
         esac"#,
     )
     .await;
-    let client = &mut place.client;
+    let client = &mut fixture.client;
     assert_eq!(
-        client.invoke(&write(), PATIENT).await,
+        client.invoke(&write(), LONG_DEADLINE).await,
         Outcome::Ok(Ret::Done)
     );
     let refused = Outcome::Fail(Reason::new("READONLY: a replica"));
-    assert_eq!(client.invoke(&read(), PATIENT).await, refused);
+    assert_eq!(client.invoke(&read(), LONG_DEADLINE).await, refused);
     client.disconnect();
     let five = Outcome::Ok(Ret::Value(5.into()));
     assert_eq!(
-        client.invoke(&read(), PATIENT).await,
+        client.invoke(&read(), LONG_DEADLINE).await,
         five,
         "a new connection is requested"
     );
-    assert!(place.programs.misunderstood().is_empty());
-    place.env.teardown().await.unwrap();
+    assert!(fixture.programs.misunderstood().is_empty());
+    fixture.env.teardown().await.unwrap();
 }
 
 #[tokio::test]
-async fn what_is_no_answer_leaves_it_unknown_and_is_shown() {
-    for (manner, said) in [
+async fn a_malformed_response_is_indefinite_and_reported() {
+    for (handler, expected) in [
         (
             "echo hello",
             "hello (expected an object with the `id` of a request)",
@@ -104,62 +102,62 @@ async fn what_is_no_answer_leaves_it_unknown_and_is_shown() {
             "does not support `write`",
         ),
     ] {
-        let mut place = place(manner).await;
-        let outcome = place.client.invoke(&write(), PATIENT).await;
-        assert!(is_unknown(&outcome, "bad-answer"), "{manner}: {outcome:?}");
-        let told = place.programs.misunderstood().join("\n");
+        let mut fixture = fixture(handler).await;
+        let outcome = fixture.client.invoke(&write(), LONG_DEADLINE).await;
+        assert!(is_unknown(&outcome, "bad-answer"), "{handler}: {outcome:?}");
+        let errors = fixture.programs.misunderstood().join("\n");
         assert!(
-            told.starts_with("1 line from") && told.contains(said),
-            "{manner}: {told}"
+            errors.starts_with("1 line from") && errors.contains(expected),
+            "{handler}: {errors}"
         );
-        place.env.teardown().await.unwrap();
+        fixture.env.teardown().await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_second_answer_is_taken_for_no_other_request() {
-    let mut place = place(
+async fn a_duplicate_response_is_not_attributed_to_another_request() {
+    let mut fixture = fixture(
         r#"echo "{\"id\":$id,\"type\":\"ok\",\"value\":$id}"; echo "{\"id\":$id,\"type\":\"ok\",\"value\":99}""#,
     )
     .await;
     for _ in 0..20 {
-        let outcome = place.client.invoke(&read(), PATIENT).await;
+        let outcome = fixture.client.invoke(&read(), LONG_DEADLINE).await;
         assert!(matches!(outcome, Outcome::Ok(_)) && outcome != Outcome::Ok(Ret::Value(99.into())));
     }
-    let told = place.programs.misunderstood().join("\n");
-    assert!(told.contains("it was already answered"), "{told}");
-    place.env.teardown().await.unwrap();
+    let errors = fixture.programs.misunderstood().join("\n");
+    assert!(errors.contains("it was already answered"), "{errors}");
+    fixture.env.teardown().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_program_that_ends_or_hangs_leaves_it_unknown_and_another_takes_its_place() {
-    let mut place = place(
+async fn a_program_that_exits_or_hangs_is_replaced_and_its_operation_is_indefinite() {
+    let mut fixture = fixture(
         r#"if [ -e again ]; then echo "{\"id\":$id,\"type\":\"ok\"}"; elif [ -e hang ]; then sleep 60; else exit 3; fi"#,
     )
     .await;
-    let outcome = place.client.invoke(&write(), PATIENT).await;
+    let outcome = fixture.client.invoke(&write(), LONG_DEADLINE).await;
     assert!(is_unknown(&outcome, "client: the program"), "{outcome:?}");
-    std::fs::write(place.folder.path().join("hang"), "").unwrap();
-    let outcome = place.client.invoke(&write(), DEADLINE).await;
+    std::fs::write(fixture.dir.path().join("hang"), "").unwrap();
+    let outcome = fixture.client.invoke(&write(), DEADLINE).await;
     assert!(is_unknown(&outcome, "timeout"), "{outcome:?}");
-    std::fs::write(place.folder.path().join("again"), "").unwrap();
+    std::fs::write(fixture.dir.path().join("again"), "").unwrap();
     // The hung process is replaced only after a delay, because it might just be slow.
     let began = Instant::now();
-    while place.client.invoke(&write(), DEADLINE).await != Outcome::Ok(Ret::Done) {
-        assert!(began.elapsed() < PATIENT);
+    while fixture.client.invoke(&write(), DEADLINE).await != Outcome::Ok(Ret::Done) {
+        assert!(began.elapsed() < LONG_DEADLINE);
     }
     assert!(
-        began.elapsed() >= SILENCE - DEADLINE - GRACE,
+        began.elapsed() >= HANG_TIMEOUT - DEADLINE - GRACE,
         "{:?}",
         began.elapsed()
     );
-    assert!(place.programs.misunderstood().is_empty());
-    place.env.teardown().await.unwrap();
+    assert!(fixture.programs.misunderstood().is_empty());
+    fixture.env.teardown().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_program_that_stops_reading_holds_nobody_up() {
-    let mut place = place("sleep 60").await;
+async fn a_program_that_stops_reading_does_not_block_clients() {
+    let mut fixture = fixture("sleep 60").await;
     // More than a pipe holds.
     let long = Op::Concat {
         key: 7.into(),
@@ -168,9 +166,9 @@ async fn a_program_that_stops_reading_holds_nobody_up() {
     let began = Instant::now();
     let mut unread = false;
     for _ in 0..2 {
-        let outcome = place.client.invoke(&long, DEADLINE).await;
+        let outcome = fixture.client.invoke(&long, DEADLINE).await;
         unread |= is_unknown(&outcome, "does not read");
     }
-    assert!(unread && began.elapsed() < PATIENT);
-    place.env.teardown().await.unwrap();
+    assert!(unread && began.elapsed() < LONG_DEADLINE);
+    fixture.env.teardown().await.unwrap();
 }

@@ -2,8 +2,8 @@
 //! data.
 
 use super::Described;
-use super::answer::plain;
 use super::ask::Ask;
+use super::response::plain;
 use super::steps::Steps;
 use crate::{Error, Result};
 use serde::Deserialize;
@@ -76,7 +76,7 @@ impl Wipe {
 
 pub(super) fn section(system: &Described) -> Result<&Section> {
     let section = system.extensions.members.as_ref();
-    section.ok_or_else(|| system.can_t("change its members"))
+    section.ok_or_else(|| system.unsupported_error("change its members"))
 }
 
 /// Returns the members as listed by a server other than `except`, preferably the leader.
@@ -85,12 +85,12 @@ pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<Node
     let mut first_error = None;
     for node in system.running_servers(Some(except)).await? {
         let node = node.with_target(Some(except.clone()));
-        let response = system.ask(request, &node, LIST_TIMEOUT).await;
+        let response = system.send_checked(request, &node, LIST_TIMEOUT).await;
         let listed = response.and_then(|response| {
             let value = request
                 .value
                 .as_ref()
-                .map_or(Ok(Value::Null), |place| place.read(&response))?;
+                .map_or(Ok(Value::Null), |selector| selector.read(&response))?;
             let members = named_in(system, &value).map_err(|error| error.to_string())?;
             // Otherwise a wrong `value` would prove every removal.
             if members.is_empty() {

@@ -16,14 +16,13 @@
 //! | `steps`, `command` | an operator's procedure as a list of requests and commands; one command on a node |
 //! | [`upkeep`] (maintenance), `snapshots`, `members`, `backups` | the sections that consist of such procedures |
 
-mod answer;
 pub mod ask;
-mod asking;
 mod backups;
 mod body;
 pub mod by_hand;
 mod client;
 mod command;
+mod control;
 mod deployment;
 pub mod description;
 mod helpers;
@@ -31,13 +30,14 @@ mod installation;
 mod jar;
 mod lines;
 mod members;
+mod node_context;
 mod nodes;
-mod on_node;
 pub mod operations;
-mod placed;
 mod placeholders;
+mod placement;
 mod programs;
 mod redis;
+mod response;
 pub mod shipped;
 mod snapshots;
 mod status;
@@ -58,7 +58,7 @@ use crate::{
 use ask::Ask;
 use async_trait::async_trait;
 use checker::Op;
-pub(crate) use on_node::OnNode;
+pub(crate) use node_context::NodeContext;
 
 use deployment::Deployment;
 use description::{Addresses, Extensions, Means};
@@ -72,9 +72,9 @@ use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
 
 /// Interval between readiness checks.
-const READY_PAUSE: Duration = Duration::from_millis(100);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of the request that forms a cluster.
-const FORM_LIMIT: Duration = Duration::from_secs(10);
+const FORM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
@@ -89,7 +89,7 @@ pub struct Described {
     releases: Releases,
     processes: Processes,
     deployment: Deployment,
-    clients: Arc<lines::Programs>,
+    clients: Arc<lines::ClientPool>,
     awaited: parking_lot::Mutex<Option<String>>,
     formed: AtomicBool,
 }
@@ -108,7 +108,7 @@ impl Described {
     ) -> Result<Self> {
         let settings = description.settle(&options.settings)?;
         let binary = options.binary.map(|path| match std::path::absolute(&path) {
-            Ok(whole) if elsewhere => join(Path::new("/"), &whole),
+            Ok(absolute) if elsewhere => join(Path::new("/"), &absolute),
             _ => path,
         });
         let installation = Arc::new(Installation::new(
@@ -133,7 +133,7 @@ impl Described {
             Some(path) => path,
             None if installation.image.is_some() => PathBuf::new(),
             None if description.server_program(&settings).is_none() => PathBuf::new(),
-            None if elsewhere => programs::program_elsewhere(description, &settings)?,
+            None if elsewhere => programs::remote_program(description, &settings)?,
             // A built-in description is known to need every program that it mentions.
             None if description.folder.as_os_str().is_empty() => {
                 programs::installed(description).and(programs::program(description, &settings))?
@@ -145,7 +145,7 @@ impl Described {
         } else {
             None
         };
-        let clients = lines::Programs::new(description, &settings, &installation)?;
+        let clients = lines::ClientPool::new(description, &settings, &installation)?;
         Ok(Self {
             tested: jar.or_else(|| installation.tested(description, &program)),
             program,
@@ -157,7 +157,7 @@ impl Described {
     #[doc(hidden)]
     pub fn uninstalled(description: &'static Description) -> Result<Self> {
         let settings = description.settle(&BTreeMap::new())?;
-        let clients = lines::Programs::unchecked(description, &settings, None, None);
+        let clients = lines::ClientPool::unchecked(description, &settings, None, None);
         Self::assemble(description, settings, Arc::default(), clients)
     }
 
@@ -165,7 +165,7 @@ impl Described {
         description: &'static Description,
         settings: BTreeMap<String, String>,
         installation: Arc<Installation>,
-        clients: lines::Programs,
+        clients: lines::ClientPool,
     ) -> Result<Self> {
         let named = description.server_program(&settings);
         Ok(Self {
@@ -240,8 +240,8 @@ impl System for Described {
     }
 
     fn late_after(&self) -> Duration {
-        let told = self.description.server.late_after;
-        told.map_or(crate::USUALLY_LATE, |late| late.0)
+        let configured = self.description.server.late_after;
+        configured.map_or(crate::USUALLY_LATE, |late| late.0)
     }
 
     fn guarantees(&self) -> Guarantees {
@@ -308,7 +308,7 @@ impl System for Described {
     async fn perform_upkeep(&self, task: &str) -> Result<()> {
         match self.description.upkeep.get(task) {
             Some(task) => task.perform(self).await,
-            None => Err(self.can_t(&format!("perform `{task}`"))),
+            None => Err(self.unsupported_error(&format!("perform `{task}`"))),
         }
     }
 
@@ -330,27 +330,28 @@ impl System for Described {
             }
         }
         self.deployment.begin(env.clone()).await?;
-        if let Some(folder) = env.client_folder() {
-            self.clients.begin(folder, &self.deployment)?;
+        if let Some(dir) = env.client_folder() {
+            self.clients.begin(dir, &self.deployment)?;
             self.clients
-                .place(folder, self.deployment.nodes.hosts(env.as_ref()));
+                .configure_container(dir, self.deployment.nodes.hosts(env.as_ref()));
         }
         Ok(())
     }
 
     async fn ready(&self, limit: Duration) -> Result<()> {
         let env = self.deployment.env()?;
-        let told = self.description.server.answers_within;
-        let limit = told.map_or(limit, |within| limit.max(within.0));
+        let configured = self.description.server.answers_within;
+        let limit = configured.map_or(limit, |within| limit.max(within.0));
         let end = Instant::now() + limit;
         // A command such as CREATE TABLE would fail the second time.
-        let is_due = |ask: &&Ask| ask.command.is_empty() || !self.formed.load(Ordering::Relaxed);
+        let is_due =
+            |request: &&Ask| request.command.is_empty() || !self.formed.load(Ordering::Relaxed);
         let mut form = self.description.server.form.as_ref().filter(is_due);
         loop {
             let why = match form {
-                Some(ask) => {
+                Some(request) => {
                     let names = self.deployment.on(env.nodes()[0].id())?;
-                    self.ask(ask, &names, FORM_LIMIT).await.err()
+                    self.send_checked(request, &names, FORM_TIMEOUT).await.err()
                 }
                 None => self.why_not_ready(env.as_ref()).await,
             };
@@ -371,7 +372,7 @@ impl System for Described {
                     "{name} is not ready after {limit:?}: {why}"
                 )));
             }
-            tokio::time::sleep(READY_PAUSE).await;
+            tokio::time::sleep(READY_POLL_INTERVAL).await;
         }
     }
 
@@ -458,7 +459,7 @@ impl Servers for Described {
         names.prepare().await?;
         let upgraded = self.releases.on(names.node().as_ref()).await?;
         let program = names.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
-        names.forget_answers();
+        names.clear_cached_responses();
         let now = std::time::Instant::now();
         self.deployment.state.lock().started.insert(id.clone(), now);
         for helper in self.description.server.helpers.keys() {
@@ -469,8 +470,8 @@ impl Servers for Described {
     }
 
     fn answers_within(&self) -> Duration {
-        let told = self.description.server.answers_within;
-        told.map_or(USUALLY_ANSWERS, |within| within.0)
+        let configured = self.description.server.answers_within;
+        configured.map_or(USUALLY_ANSWERS, |within| within.0)
     }
 
     async fn signal_helper(&self, id: &NodeId, name: &str, signal: testbed::Signal) -> Result<i32> {
@@ -549,7 +550,7 @@ impl Described {
         installation.version(self.description, &settings, &self.program)
     }
 
-    fn can_t(&self, what: &str) -> Error {
+    fn unsupported_error(&self, what: &str) -> Error {
         Error::Failed(format!(
             "{}: its description does not define how to {what}",
             self.description.system

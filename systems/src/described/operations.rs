@@ -1,6 +1,6 @@
 //! Maps workload operations to a description: their names, their placeholders, and the values that they return.
 
-use super::answer::{Place, ServerAnswer};
+use super::response::{Place, ServerAnswer};
 use crate::request::{self, Failure};
 use checker::store::{self, Shape};
 use checker::{Key, Op, Outcome, Ret, Value};
@@ -77,23 +77,23 @@ fn text(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Returns the outcome of a successful request, with the value that `place` selects from the response.
-pub fn outcome(op: &Op, place: Option<&Place>, answer: &ServerAnswer) -> Outcome {
+/// Returns the outcome of a successful request, with the value that `selector` extracts from the response.
+pub fn outcome(op: &Op, selector: Option<&Place>, response: &ServerAnswer) -> Outcome {
     if op.gives_nothing() {
         return Outcome::Ok(Ret::Done);
     }
-    let found = match place {
-        Some(place) => place.read(answer),
+    let found = match selector {
+        Some(selector) => selector.read(response),
         None => Ok(serde_json::Value::Null),
     };
-    let given = found.and_then(|found| match op {
+    let result = found.and_then(|found| match op {
         Op::List { .. } => list(&found).map(Ret::List),
         _ => Ok(Ret::Value(match (scalar(&found)?, op.key()) {
             (Value::Nil, Some(key)) if op.is_read_only() => store::unwritten(key),
             (value, _) => value,
         })),
     });
-    request::outcome(op, given.map_err(Failure::bad_answer))
+    request::outcome(op, result.map_err(Failure::bad_response))
 }
 
 /// Converts a JSON scalar. A string that spells an integer becomes that integer, since most stores keep only strings.
@@ -130,8 +130,8 @@ mod tests {
     use serde_json::json;
 
     fn given(op: &Op, value: serde_json::Value) -> Outcome {
-        let place: Place = "json".parse().unwrap();
-        outcome(op, Some(&place), &ServerAnswer::of_json(value))
+        let selector: Place = "json".parse().unwrap();
+        outcome(op, Some(&selector), &ServerAnswer::of_json(value))
     }
 
     fn read(key: i64) -> Op {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_numbers_however_a_store_writes_them() {
+    fn integers_are_parsed_from_numbers_and_strings() {
         let five = Outcome::Ok(Ret::Value(5.into()));
         assert_eq!(given(&read(1), json!(5)), five);
         assert_eq!(given(&read(1), json!("5")), five);
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_can_t_be_read_tells_nothing_of_what_was_done() {
+    fn a_malformed_response_is_indefinite_unless_the_operation_is_a_read() {
         let taken = Op::Dequeue { key: 1.into() };
         assert!(matches!(
             given(&taken, json!({"value": 1})),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_is_called_by_what_it_works_on() {
+    fn an_operation_name_depends_on_the_object_type() {
         let add = |key: i64| Op::Add {
             key: key.into(),
             value: 1,

@@ -1,4 +1,4 @@
-//! Placeholders that have a value outside a node. [`super::OnNode`] resolves the others.
+//! Placeholders that have a value outside a node. [`super::NodeContext`] resolves the others.
 
 use super::deployment::Deployment;
 use super::description::{Description, Settings};

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 /// Directories to search in addition to `PATH`, which often lacks them for unprivileged users.
-const MORE_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+const EXTRA_DIRS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// Locates the server program. If it is missing, the error says how to install it.
 pub fn program(description: &Description, settings: &BTreeMap<String, String>) -> Result<PathBuf> {
@@ -32,7 +32,7 @@ fn not_installed(description: &Description, word: &str) -> Error {
 }
 
 /// Returns the server program for remote nodes: either a file of the description, or a name to look up on the node.
-pub fn program_elsewhere(
+pub fn remote_program(
     description: &Description,
     settings: &BTreeMap<String, String>,
 ) -> Result<PathBuf> {
@@ -45,7 +45,7 @@ pub fn program_elsewhere(
 /// Returns all commands that run on nodes, `start` first.
 pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template>> {
     let server = &description.server;
-    let asks = server
+    let requests = server
         .form
         .iter()
         .chain(&server.ready.0)
@@ -56,7 +56,7 @@ pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template
         .chain(&server.prepare)
         .chain(server.helpers.values())
         .chain(description.upkeep.values().map(|task| &task.command))
-        .chain(asks.map(|ask| &ask.command))
+        .chain(requests.map(|request| &request.command))
 }
 
 /// Returns the commands that only some faults run. Their programs need not be installed for other runs.
@@ -89,7 +89,7 @@ pub fn is_installed(word: &str) -> bool {
 }
 
 /// Returns the programs and JAR files that must be installed on a node.
-pub fn on_hosts(
+pub fn required_on_hosts(
     description: &Description,
     settings: &BTreeMap<String, String>,
 ) -> BTreeSet<String> {
@@ -129,14 +129,14 @@ pub fn of_nodes(
             .filter(|path| !is_installed(path))
             .cloned(),
     ) {
-        let whole = join(Path::new("/"), &description.folder.join(&path));
-        if !whole.exists() {
-            let (name, folder) = (&description.system, description.folder.display());
+        let full_path = join(Path::new("/"), &description.folder.join(&path));
+        if !full_path.exists() {
+            let (name, dir) = (&description.system, description.folder.display());
             return Err(Error::Setting(format!(
-                "{name}: there is no {path} in {folder}, the directory of its description"
+                "{name}: there is no {path} in {dir}, the directory of its description"
             )));
         }
-        files.insert(whole);
+        files.insert(full_path);
     }
     Ok(files)
 }
@@ -162,7 +162,7 @@ pub fn own_files<'a>(
             let first = rest
                 .split(|c: char| c.is_whitespace() || ":;,\"')".contains(c))
                 .next();
-            let [whole, first] = [rest, first.unwrap_or_default()].map(|path| {
+            let [full_path, first] = [rest, first.unwrap_or_default()].map(|path| {
                 // For patterns such as `lib/*.jar` and `conf/{node}.yaml`, take the directory.
                 let parts = path
                     .split('/')
@@ -170,7 +170,7 @@ pub fn own_files<'a>(
                 description.folder.join(PathBuf::from_iter(parts))
             });
             files.extend(
-                [first, whole]
+                [first, full_path]
                     .into_iter()
                     .find(|path| path.is_absolute() && path.exists()),
             );
@@ -313,9 +313,9 @@ pub fn first_line(output: &[u8]) -> Option<String> {
 /// Returns the directories to search for programs, with the description's own first.
 pub fn search_path(more: &[String]) -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let own = more.iter().map(|folder| newest(Path::new("/"), folder));
+    let own = more.iter().map(|dir| newest(Path::new("/"), dir));
     own.chain(std::env::split_paths(&path))
-        .chain(MORE_FOLDERS.map(PathBuf::from))
+        .chain(EXTRA_DIRS.map(PathBuf::from))
         .collect()
 }
 
@@ -324,10 +324,10 @@ pub fn newest(root: &Path, pattern: &str) -> PathBuf {
     let Some((before, after)) = pattern.split_once('*') else {
         return pattern.into();
     };
-    let folder = before
+    let dir = before
         .strip_prefix('/')
         .map_or(before.into(), |below| root.join(below));
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let number = |name: &String| {
         name.parse::<f64>()
@@ -339,32 +339,30 @@ pub fn newest(root: &Path, pattern: &str) -> PathBuf {
 
 /// Locates a program. A word that contains a slash is relative to the given directory. Any other is looked up in the
 /// search path.
-pub fn find(word: &str, folder: &Path, more: &[String]) -> Option<PathBuf> {
+pub fn find(word: &str, dir: &Path, more: &[String]) -> Option<PathBuf> {
     if word.contains('/') {
-        return Some(folder.join(word)).filter(|path| path.is_file());
+        return Some(dir.join(word)).filter(|path| path.is_file());
     }
-    let folders = search_path(more).into_iter();
-    folders
-        .map(|folder| folder.join(word))
-        .find(|path| path.is_file())
+    let dirs = search_path(more).into_iter();
+    dirs.map(|dir| dir.join(word)).find(|path| path.is_file())
 }
 
 /// Maximum size of a file that is scanned for imports.
-const SCRIPT_MOST: u64 = 1 << 20;
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// Appends `path` to a directory, resolving `.` and `..` lexically.
-pub fn join(folder: &Path, path: &Path) -> PathBuf {
-    let mut whole = folder.to_owned();
+pub fn join(dir: &Path, path: &Path) -> PathBuf {
+    let mut full_path = dir.to_owned();
     for part in path.components() {
         match part {
             Component::ParentDir => {
-                whole.pop();
+                full_path.pop();
             }
-            Component::Normal(name) => whole.push(name),
+            Component::Normal(name) => full_path.push(name),
             _ => {}
         }
     }
-    whole
+    full_path
 }
 
 /// Adds the files that scripts probably import: source files whose name, directory or relative path they mention.
@@ -376,23 +374,25 @@ pub fn add_imports(files: &mut Vec<PathBuf>) {
                 .extension()
                 .is_some_and(|kind| SOURCES.iter().any(|source| kind == *source))
     };
-    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let mut next = 0;
     while let Some(file) = files.get(next).cloned() {
         next += 1;
-        let is_small = file.metadata().is_ok_and(|file| file.len() <= SCRIPT_MOST);
+        let is_small = file
+            .metadata()
+            .is_ok_and(|file| file.len() <= MAX_SCRIPT_BYTES);
         let Some(Ok(text)) = is_small.then(|| fs::read_to_string(&file)) else {
             continue;
         };
         let words: HashSet<&str> = text
             .split(|c: char| !c.is_alphanumeric() && !"_-".contains(c))
             .collect();
-        let folder = file.parent().unwrap_or(&file);
+        let dir = file.parent().unwrap_or(&file);
         let paths = text
             .split(['"', '\'', ' ', '\n'])
             .filter(|word| word.find('/') > Some(0));
-        let mut found: Vec<PathBuf> = paths.map(|path| join(folder, Path::new(path))).collect();
-        for entry in entries(folder) {
+        let mut found: Vec<PathBuf> = paths.map(|path| join(dir, Path::new(path))).collect();
+        for entry in entries(dir) {
             let path = entry.path();
             if !words.contains(&*path.file_stem().unwrap_or_default().to_string_lossy()) {
                 continue;

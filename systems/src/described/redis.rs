@@ -2,7 +2,7 @@
 //!
 //! Client libraries are avoided because they retry requests and follow redirects, which hides what a test must observe.
 
-use super::answer::ServerAnswer;
+use super::response::ServerAnswer;
 use crate::request::{Failure, connect, within};
 use serde_json::Value;
 use std::io;
@@ -12,9 +12,9 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 
 /// Limits on a reply: the size of a string, the length of an array, and the nesting depth.
-const MOST_BYTES: usize = 64 << 20;
-const MOST_ITEMS: usize = 1 << 20;
-const DEEPEST: usize = 8;
+const MAX_STRING_BYTES: usize = 64 << 20;
+const MAX_ARRAY_LEN: usize = 1 << 20;
+const MAX_DEPTH: usize = 8;
 
 pub struct Connection(BufStream<TcpStream>);
 
@@ -23,24 +23,24 @@ type Reply = Result<Value, String>;
 
 /// Sends a command on the cached connection, or on a new one. The connection is kept only after a complete reply, so
 /// that a late reply is never attributed to another command.
-pub async fn ask(
+pub async fn send(
     kept: &mut Option<Connection>,
     server: SocketAddr,
-    words: &[String],
+    argv: &[String],
     limit: Duration,
 ) -> Result<ServerAnswer, Failure> {
     let mut connection = match kept.take() {
         Some(connection) => connection,
         None => Connection(BufStream::new(connect(server, limit).await?)),
     };
-    let reply = within(limit, connection.talk(words)).await?;
+    let reply = within(limit, connection.round_trip(argv)).await?;
     *kept = Some(connection);
     Ok(reply.map_or_else(ServerAnswer::of_error, ServerAnswer::of_json))
 }
 
 impl Connection {
-    async fn talk(&mut self, words: &[String]) -> io::Result<Reply> {
-        self.0.write_all(&command(words)).await?;
+    async fn round_trip(&mut self, argv: &[String]) -> io::Result<Reply> {
+        self.0.write_all(&command(argv)).await?;
         self.0.flush().await?;
         self.reply(0).await
     }
@@ -48,7 +48,7 @@ impl Connection {
     async fn reply(&mut self, depth: usize) -> io::Result<Reply> {
         let mut line = Vec::new();
         (&mut self.0)
-            .take(MOST_BYTES as u64)
+            .take(MAX_STRING_BYTES as u64)
             .read_until(b'\n', &mut line)
             .await?;
         let line = line.strip_suffix(b"\r\n").ok_or_else(|| {
@@ -71,7 +71,7 @@ impl Connection {
             ':' => length()?.into(),
             '$' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
-                Ok(length) if length > MOST_BYTES => return Err(bad("an oversized string")),
+                Ok(length) if length > MAX_STRING_BYTES => return Err(bad("an oversized string")),
                 Ok(length) => {
                     let mut text = vec![0; length + 2];
                     self.0.read_exact(&mut text).await?;
@@ -81,7 +81,7 @@ impl Connection {
             },
             '*' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
-                Ok(length) if length > MOST_ITEMS || depth >= DEEPEST => {
+                Ok(length) if length > MAX_ARRAY_LEN || depth >= MAX_DEPTH => {
                     return Err(bad("an oversized or too deeply nested array"));
                 }
                 Ok(length) => {
@@ -106,9 +106,9 @@ fn bad(what: &str) -> io::Error {
     )
 }
 
-fn command(words: &[String]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
-    for word in words {
+fn command(argv: &[String]) -> Vec<u8> {
+    let mut bytes = format!("*{}\r\n", argv.len()).into_bytes();
+    for word in argv {
         bytes.extend(format!("${}\r\n", word.len()).into_bytes());
         bytes.extend(word.as_bytes());
         bytes.extend(b"\r\n");
@@ -125,40 +125,46 @@ mod tests {
 
     /// Sends a command to a server that replies with these bytes and then closes. Returns the result, whether the
     /// connection was kept, and the bytes that were sent.
-    async fn answered(reply: &'static str) -> (Result<ServerAnswer, Failure>, bool, String) {
+    async fn send_to_fake_server(
+        reply: &'static str,
+    ) -> (Result<ServerAnswer, Failure>, bool, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = listener.local_addr().unwrap();
         let serving = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let mut asked = vec![0; 512];
-            let read = stream.read(&mut asked).await.unwrap();
+            let mut received = vec![0; 512];
+            let read = stream.read(&mut received).await.unwrap();
             stream.write_all(reply.as_bytes()).await.unwrap();
-            String::from_utf8(asked[..read].to_vec()).unwrap()
+            String::from_utf8(received[..read].to_vec()).unwrap()
         });
         let mut kept = None;
-        let words = ["GET", "k 1"].map(String::from);
-        let answer = ask(&mut kept, server, &words, LIMIT).await;
-        (answer, kept.is_some(), serving.await.unwrap())
+        let argv = ["GET", "k 1"].map(String::from);
+        let response = send(&mut kept, server, &argv, LIMIT).await;
+        (response, kept.is_some(), serving.await.unwrap())
     }
 
     #[tokio::test]
-    async fn replies_are_read_as_what_they_are() {
-        let (answer, kept, asked) = answered("*3\r\n$2\r\nab\r\n:7\r\n$-1\r\n").await;
-        assert_eq!(asked, "*2\r\n$3\r\nGET\r\n$3\r\nk 1\r\n");
-        assert_eq!(answer.unwrap().text, r#"["ab",7,null]"#);
+    async fn replies_are_parsed_by_type() {
+        let (response, kept, received) =
+            send_to_fake_server("*3\r\n$2\r\nab\r\n:7\r\n$-1\r\n").await;
+        assert_eq!(received, "*2\r\n$3\r\nGET\r\n$3\r\nk 1\r\n");
+        assert_eq!(response.unwrap().text, r#"["ab",7,null]"#);
         assert!(kept);
-        let (answer, _, _) = answered("+OK\r\n").await;
-        assert_eq!(answer.unwrap().text, "OK");
+        let (response, _, _) = send_to_fake_server("+OK\r\n").await;
+        assert_eq!(response.unwrap().text, "OK");
     }
 
     #[tokio::test]
-    async fn an_error_is_an_answer_and_a_broken_connection_is_none() {
-        let (answer, kept, _) = answered("-READONLY You can't write\r\n").await;
-        assert_eq!(answer.unwrap().error.unwrap(), "READONLY You can't write");
+    async fn an_error_reply_is_a_response_but_a_broken_connection_is_indefinite() {
+        let (response, kept, _) = send_to_fake_server("-READONLY You can't write\r\n").await;
+        assert_eq!(response.unwrap().error.unwrap(), "READONLY You can't write");
         assert!(kept, "the next command can use the connection");
         for broken in ["", "$5\r\nab", "!what\r\n", "$99999999999\r\n"] {
-            let (answer, kept, _) = answered(broken).await;
-            assert!(matches!(answer, Err(Failure::Indefinite(_))), "{broken:?}");
+            let (response, kept, _) = send_to_fake_server(broken).await;
+            assert!(
+                matches!(response, Err(Failure::Indefinite(_))),
+                "{broken:?}"
+            );
             assert!(!kept, "{broken:?}: the connection must not be reused");
         }
     }

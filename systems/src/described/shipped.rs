@@ -78,7 +78,7 @@ mod tools;
 
 #[cfg(test)]
 mod tests {
-    use super::super::{answer::ServerAnswer, description::Settings, status::Words};
+    use super::super::{description::Settings, response::ServerAnswer, status::ReportedStatus};
     use super::*;
     use std::collections::BTreeSet;
     use std::io::{BufRead, BufReader, Write};
@@ -91,11 +91,14 @@ mod tests {
             let description = shipped.read().unwrap();
             assert_eq!(description.system, shipped.name);
             let client = description.client.iter();
-            for words in client
+            for reported in client
                 .map(|client| &client.program)
                 .chain([&description.server.start])
             {
-                assert_eq!(super::super::programs::missing(&description, words), None);
+                assert_eq!(
+                    super::super::programs::missing(&description, reported),
+                    None
+                );
             }
             assert!(
                 // Debian has no package of rqlite.
@@ -113,23 +116,23 @@ mod tests {
     }
 
     #[test]
-    fn etcd_is_understood_in_old_and_new_versions() {
+    fn old_and_new_etcd_responses_are_parsed() {
         let (etcd, names) = (named("etcd"), Settings(&Default::default()));
-        let answer = |status, text: &str| ServerAnswer::of_text(Some(status), text.into());
+        let response = |status, text: &str| ServerAnswer::of_text(Some(status), text.into());
         for (message, is_definite) in [("too many requests", true), ("request timed out", false)] {
-            let answer = answer(503, &format!(r#"{{"message":"etcdserver: {message}"}}"#));
+            let response = response(503, &format!(r#"{{"message":"etcdserver: {message}"}}"#));
             assert_eq!(
-                etcd.fail.0.iter().any(|fail| fail.hold(&answer, &names)),
+                etcd.fail.0.iter().any(|fail| fail.hold(&response, &names)),
                 is_definite
             );
         }
-        for (metrics, images) in [
+        for (metrics, snapshots) in [
             ("up 1", 0),
             ("etcd_network_snapshot_receive_success{From=\"a\"} 2", 2),
         ] {
-            let mut words = Words::default();
-            words.add(&etcd.server.status.0[1], &answer(200, metrics), &names);
-            assert_eq!(words.status.snapshots_installed, Some(images));
+            let mut reported = ReportedStatus::default();
+            reported.add(&etcd.server.status.0[1], &response(200, metrics), &names);
+            assert_eq!(reported.status.snapshots_installed, Some(snapshots));
         }
         for (version, kept) in [
             ("3.5.21", None),
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn patroni_is_not_told_whom_to_hand_over_to() {
+    fn a_patroni_switchover_names_no_candidate() {
         let transfer = format!("{:?}", named("postgresql").server.transfer);
         assert!(
             transfer.contains("leader") && !transfer.contains("candidate"),
@@ -156,23 +159,23 @@ mod tests {
     /// client subscribed to.
     fn nats(listener: &TcpListener, code: u32) -> String {
         let (stream, _) = listener.accept().unwrap();
-        let say = |text: &str| {
+        let send = |text: &str| {
             (&stream)
                 .write_all(format!("{text}\r\n").as_bytes())
                 .unwrap()
         };
-        say("INFO {}");
+        send("INFO {}");
         let mut subscribed = String::new();
         for line in BufReader::new(&stream).lines().map_while(|line| line.ok()) {
-            let answer = |to: &str, body: &str| {
+            let response = |to: &str, body: &str| {
                 assert!(to.starts_with(subscribed.trim_end_matches('*')));
-                say(&format!("MSG {to} 1 {}\r\n{body}", body.len()));
+                send(&format!("MSG {to} 1 {}\r\n{body}", body.len()));
             };
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["SUB", subject, _] => subscribed = subject.to_owned(),
-                ["PING"] => say("PONG"),
-                ["PUB", _, to, _] => answer(to, r#"{"message":{"data":"MQ==","seq":4}}"#),
-                ["HPUB", _, to, ..] => answer(
+                ["PING"] => send("PONG"),
+                ["PUB", _, to, _] => response(to, r#"{"message":{"data":"MQ==","seq":4}}"#),
+                ["HPUB", _, to, ..] => response(
                     to,
                     &format!(r#"{{"error":{{"err_code":{code},"description":"no"}}}}"#),
                 ),
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_of_nats_hears_its_own_answers_only_and_knows_definite_refusals() {
+    fn a_nats_client_receives_only_its_own_responses_and_recognizes_definite_errors() {
         let mut subjects = BTreeSet::new();
         for (code, outcome) in [(10071, "fail"), (10164, "fail"), (10008, "info")] {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -202,9 +205,9 @@ mod tests {
             };
             let server = std::thread::spawn(move || nats(&listener, code));
             writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
-            let answer: serde_json::Value =
+            let response: serde_json::Value =
                 serde_json::from_slice(&client.wait_with_output().unwrap().stdout).unwrap();
-            assert_eq!(answer["type"], outcome, "{answer}");
+            assert_eq!(response["type"], outcome, "{response}");
             assert!(subjects.insert(server.join().unwrap()), "{subjects:?}");
         }
     }

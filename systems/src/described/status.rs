@@ -1,7 +1,7 @@
 //! Builds a system-independent [`ServerStatus`] from the responses of a described server.
 
-use super::answer::{Place, ServerAnswer};
 use super::ask::Ask;
+use super::response::{Place, ServerAnswer};
 use super::template::Names;
 use crate::ServerStatus;
 use serde::Deserialize;
@@ -28,32 +28,32 @@ pub enum Told {
 
 /// The status of one server, assembled from its responses.
 #[derive(Clone, Debug, Default)]
-pub struct Words {
+pub struct ReportedStatus {
     pub status: ServerStatus,
     pub id: Option<String>,
 }
 
-impl Words {
+impl ReportedStatus {
     /// Adds the fields of one response.
-    pub fn add(&mut self, ask: &Ask, answer: &ServerAnswer, names: &dyn Names) {
-        if let Some(leads) = &ask.leads {
-            let role = if leads.hold(answer, names) {
+    pub fn add(&mut self, request: &Ask, response: &ServerAnswer, names: &dyn Names) {
+        if let Some(leads) = &request.leads {
+            let role = if leads.hold(response, names) {
                 "leader"
             } else {
                 "follower"
             };
             self.status.role = role.into();
         }
-        for (told, place) in &ask.tells {
-            self.take(*told, place, answer);
+        for (field, selector) in &request.tells {
+            self.take(*field, selector, response);
         }
     }
 
-    fn take(&mut self, told: Told, place: &Place, answer: &ServerAnswer) {
-        let text = || place.text(answer).filter(|text| !text.is_empty());
-        let number = || place.number(answer);
+    fn take(&mut self, field: Told, selector: &Place, response: &ServerAnswer) {
+        let text = || selector.text(response).filter(|text| !text.is_empty());
+        let number = || selector.number(response);
         let status = &mut self.status;
-        match told {
+        match field {
             Told::Id => self.id = text(),
             Told::Leader => status.leader = text(),
             Told::Term => status.term = number().unwrap_or_default(),

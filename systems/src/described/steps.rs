@@ -1,9 +1,9 @@
 //! An operator's procedure: requests and commands that are performed on one server, one after the other.
 
-use super::answer::{Place, plain};
 use super::ask::{Ask, Several};
+use super::response::{Place, plain};
 use super::template::Check;
-use super::{Described, OnNode};
+use super::{Described, NodeContext};
 use crate::backups::RestoreError;
 use crate::{Error, Result};
 use std::time::Duration;
@@ -95,7 +95,7 @@ impl Described {
     /// Performs the procedure at `path` of the description on one server. Each step may take `timeout`.
     pub(super) async fn perform(
         &self,
-        mut node: OnNode,
+        mut node: NodeContext,
         path: &str,
         steps: &[Ask],
         timeout: Duration,
@@ -103,12 +103,13 @@ impl Described {
         let id = node.node().id().clone();
         for step in steps {
             if !step.command.is_empty() {
-                let words = node.command(&step.command, path)?;
-                let shown = text::shown::short(&words.join(" "), MAX_SHOWN_CHARS).to_string();
+                let argv = node.command(&step.command, path)?;
+                let shown = text::shown::short(&argv.join(" "), MAX_SHOWN_CHARS).to_string();
                 // Not a `.log` file: a tool that fails during a fault would be mistaken for a server crash there.
                 let output = format!("{}.txt", path.split('.').next().unwrap_or(path));
-                let placed = node.placed(words, None)?;
-                node.run_logged(&placed, &shown, &output, timeout).await?;
+                let in_context = node.in_context(argv, None)?;
+                node.run_logged(&in_context, &shown, &output, timeout)
+                    .await?;
                 continue;
             }
             let message = |why: String| format!("{id}: {why}");
@@ -117,8 +118,8 @@ impl Described {
             if !step.done(&response, &node) {
                 return Err(StepError::refused(message(response.in_short())));
             }
-            if let Some(place) = &step.value {
-                let value = place
+            if let Some(selector) = &step.value {
+                let value = selector
                     .read(&response)
                     .map_err(|why| StepError::refused(message(why)))?;
                 match plain(&value) {
@@ -131,7 +132,10 @@ impl Described {
     }
 
     /// Returns the running servers other than `except`, with the leader first.
-    pub(super) async fn running_servers(&self, except: Option<&NodeId>) -> Result<Vec<OnNode>> {
+    pub(super) async fn running_servers(
+        &self,
+        except: Option<&NodeId>,
+    ) -> Result<Vec<NodeContext>> {
         let env = self.deployment.env()?;
         let leader = self.leader(env.as_ref()).await;
         let mut nodes = self.deployment.present(env.as_ref());

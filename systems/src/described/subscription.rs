@@ -1,7 +1,7 @@
 //! The operation `watch`: extracts events from responses, including streaming HTTP responses with one message per line.
 
-use super::answer::{Conditions, Place, ServerAnswer, plain};
 use super::ask::{Ask, Connections};
+use super::response::{Conditions, Place, ServerAnswer, plain};
 use super::template::Names;
 use crate::request::{Failure, classify};
 use checker::{Key, Op, Ret, Value};
@@ -16,8 +16,8 @@ const WAIT: Duration = Duration::from_millis(500);
 /// How long a watch waits for more events after the first.
 const LINGER: Duration = Duration::from_millis(1);
 /// Timeout of a subscription, which is as long as the longest run.
-const LIFE: Duration = Duration::from_secs(86_400);
-const MESSAGE_MOST: usize = 16 << 20;
+const STREAM_TIMEOUT: Duration = Duration::from_secs(86_400);
+const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -40,8 +40,8 @@ pub struct Subscription {
 }
 
 /// Returns the number at the end of the selected string: `7` for both `0-7` and `stream/7`.
-fn number(place: &Place, event: &ServerAnswer) -> Result<i64, String> {
-    let found = place.read(event)?;
+fn number(selector: &Place, event: &ServerAnswer) -> Result<i64, String> {
+    let found = selector.read(event)?;
     let text = plain(&found).unwrap_or_default();
     let digits = text.rsplit(|sign: char| !sign.is_ascii_digit()).next();
     let number = digits.and_then(|digits| digits.parse().ok());
@@ -54,15 +54,19 @@ fn number(place: &Place, event: &ServerAnswer) -> Result<i64, String> {
 }
 
 impl Events {
-    fn of(&self, message: &ServerAnswer, names: &dyn Names) -> Result<Vec<(Key, Value)>, String> {
+    fn extract(
+        &self,
+        message: &ServerAnswer,
+        names: &dyn Names,
+    ) -> Result<Vec<(Key, Value)>, String> {
         let kept = self
             .compacted
             .as_ref()
-            .and_then(|place| place.number(message));
+            .and_then(|selector| selector.number(message));
         let gone = kept
             .filter(|kept| *kept > 0)
             .map(|kept| (Key::Int((kept - 1) as i64), Value::Nil));
-        let mut given = Vec::from_iter(gone);
+        let mut received = Vec::from_iter(gone);
         let events = match self.each.read(message)? {
             Json::Null => Vec::new(),
             Json::Array(events) => events,
@@ -74,12 +78,12 @@ impl Events {
                 .as_ref()
                 .is_some_and(|when| when.hold(&event, names));
             let value = number(&self.value, &event)?;
-            given.push((
+            received.push((
                 Key::Int(number(&self.position, &event)?),
                 Value::Int(if is_removal { -value } else { value }),
             ));
         }
-        Ok(given)
+        Ok(received)
     }
 
     /// Performs a watch. The open subscription is reused if it continues at the position where the watch begins.
@@ -93,7 +97,7 @@ impl Events {
     ) -> Result<Ret, Failure> {
         let events = |message: ServerAnswer| {
             if ask.done(&message, names) {
-                self.of(&message, names)
+                self.extract(&message, names)
                     .map_err(|why| Failure::definite(format!("bad-answer: {why}")))
             } else {
                 Err(Failure::definite(format!("answer: {}", message.in_short())))
@@ -107,10 +111,10 @@ impl Events {
             Some(open) => open,
             None => {
                 let Some(request) = ask.http(connections, server, names)? else {
-                    let answer = ask.send(connections, server, names, limit).await?;
-                    return Ok(Ret::Map(events(answer)?.into()));
+                    let reply = ask.send(connections, server, names, limit).await?;
+                    return Ok(Ret::Map(events(reply)?.into()));
                 };
-                let response = timeout(limit, request.timeout(LIFE).send())
+                let response = timeout(limit, request.timeout(STREAM_TIMEOUT).send())
                     .await
                     .map_err(|_| Failure::definite("timeout"))?;
                 Subscription {
@@ -120,23 +124,23 @@ impl Events {
                 }
             }
         };
-        let (mut given, mut end) = (Vec::new(), Instant::now() + WAIT.min(limit));
+        let (mut received, mut end) = (Vec::new(), Instant::now() + WAIT.min(limit));
         while let Ok(message) = timeout_at(end, open.message()).await {
             let (message, is_last) = message?;
-            given.extend(events(message)?);
+            received.extend(events(message)?);
             // A store that reports a compaction has cancelled the subscription.
-            if is_last || matches!(given.last(), Some((_, Value::Nil))) {
-                return Ok(Ret::Map(given.into()));
+            if is_last || matches!(received.last(), Some((_, Value::Nil))) {
+                return Ok(Ret::Map(received.into()));
             }
             if let (Some((Key::Int(last), _)), Op::Watch { after, .. }) =
-                (given.last(), &mut open.continues)
+                (received.last(), &mut open.continues)
             {
                 *after = *last;
                 end = end.min(Instant::now() + LINGER);
             }
         }
         connections.subscription = Some(open);
-        Ok(Ret::Map(given.into()))
+        Ok(Ret::Map(received.into()))
     }
 }
 
@@ -147,7 +151,7 @@ impl Subscription {
             if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
                 break (end + 1, false);
             }
-            if self.unread.len() > MESSAGE_MOST {
+            if self.unread.len() > MAX_MESSAGE_BYTES {
                 return Err(Failure::definite(
                     "bad-answer: a line is longer than 16 MiB",
                 ));

@@ -11,10 +11,10 @@ use std::fmt;
 use std::str::FromStr;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Template(Vec<Piece>);
+pub struct Template(Vec<Segment>);
 
 #[derive(Clone, Debug, PartialEq)]
-enum Piece {
+enum Segment {
     Text(String),
     Name(Name),
 }
@@ -76,19 +76,19 @@ impl Template {
     }
 
     pub fn names(&self) -> impl Iterator<Item = &Name> {
-        self.0.iter().filter_map(|piece| match piece {
-            Piece::Name(name) => Some(name),
-            Piece::Text(_) => None,
+        self.0.iter().filter_map(|segment| match segment {
+            Segment::Name(name) => Some(name),
+            Segment::Text(_) => None,
         })
     }
 
     /// Expands all placeholders. An error names the one that has no value.
     pub fn fill(&self, names: &dyn Names) -> Result<String, String> {
         let mut text = String::new();
-        for piece in &self.0 {
-            match piece {
-                Piece::Text(plain) => text.push_str(plain),
-                Piece::Name(name) => text.push_str(&name.fill(names)?),
+        for segment in &self.0 {
+            match segment {
+                Segment::Text(plain) => text.push_str(plain),
+                Segment::Name(name) => text.push_str(&name.fill(names)?),
             }
         }
         Ok(text)
@@ -103,7 +103,7 @@ impl Template {
     pub fn fill_json(&self, names: &dyn Names) -> Result<serde_json::Value, String> {
         let text = self.fill(names)?;
         let is_json = matches!(self.0.as_slice(),
-            [Piece::Name(name)] if name.filters.last() == Some(&Filter::Json));
+            [Segment::Name(name)] if name.filters.last() == Some(&Filter::Json));
         if !is_json {
             return Ok(text.into());
         }
@@ -137,7 +137,7 @@ impl FromStr for Template {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut pieces = Vec::new();
+        let mut segments = Vec::new();
         let mut plain = String::new();
         let mut rest = text;
         while let Some(at) = rest.find(['{', '}']) {
@@ -153,16 +153,16 @@ impl FromStr for Template {
                 format!("{text:?}: unmatched brace; double a brace to use it literally")
             })?;
             if !plain.is_empty() {
-                pieces.push(Piece::Text(std::mem::take(&mut plain)));
+                segments.push(Segment::Text(std::mem::take(&mut plain)));
             }
-            pieces.push(Piece::Name(inside.parse()?));
+            segments.push(Segment::Name(inside.parse()?));
             rest = after;
         }
         plain.push_str(rest);
         if !plain.is_empty() {
-            pieces.push(Piece::Text(plain));
+            segments.push(Segment::Text(plain));
         }
-        Ok(Self(pieces))
+        Ok(Self(segments))
     }
 }
 
@@ -171,9 +171,9 @@ impl FromStr for Name {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut parts = text.split('|').map(str::trim);
-        let whole = parts.next().unwrap_or_default();
-        let (name, port) = match whole.split_once(':') {
-            None => (whole, None),
+        let head = parts.next().unwrap_or_default();
+        let (name, port) = match head.split_once(':') {
+            None => (head, None),
             Some((name, port)) => {
                 let port = port
                     .parse()
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_replaced_by_what_they_stand_for() {
+    fn placeholders_are_replaced_by_their_values() {
         assert_eq!(
             filled("http://{addr:2379}/{key|url}").unwrap(),
             "http://127.0.0.1:2379/a%20b"
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_t_be_meant_is_refused_with_what_can() {
+    fn invalid_placeholders_are_rejected_with_a_hint() {
         assert_eq!(filled("{nobody}").unwrap_err(), "`{nobody}` has no value");
         assert_eq!(
             filled("{key|base46}").unwrap_err(),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_json_value_is_a_text_unless_json_is_asked_for() {
+    fn a_json_value_is_a_string_without_the_json_filter() {
         let json = |text: &str| text.parse::<Template>().unwrap().fill_json(&Known);
         assert_eq!(json("{count}").unwrap(), serde_json::json!("17"));
         assert_eq!(json("{count|json}").unwrap(), serde_json::json!(17));

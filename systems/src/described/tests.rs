@@ -8,8 +8,8 @@ fn refusal(text: &str) -> String {
 const HEAD: &str = "system: a\nport: 80\nserver: {start: [a]}\n";
 
 #[test]
-fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
-    let wrong = [
+fn a_description_error_has_its_location_and_the_allowed_values() {
+    let cases = [
         (
             "operations: {reed: {get: /}}",
             "my.yaml:4:20: operations.reed: no such operation; did you mean `read`?",
@@ -39,7 +39,7 @@ fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
             "operations: define a request for each operation, or a client program",
         ),
     ];
-    for (rest, expected) in wrong {
+    for (rest, expected) in cases {
         let error = refusal(&format!("{HEAD}{rest}"));
         assert!(error.contains(expected), "{rest}: {error}");
     }
@@ -49,16 +49,19 @@ fn what_is_wrong_in_a_description_is_said_with_its_place_and_what_is_allowed() {
         error.contains("reach the first one at `{first:PORT}`"),
         "{error}"
     );
-    let place = refusal("system: a\nport: 80\nserver: {start: [a, '{text}']}\n");
-    assert!(place.contains("`{text}` is not defined here"), "{place}");
+    let selector_error = refusal("system: a\nport: 80\nserver: {start: [a, '{text}']}\n");
+    assert!(
+        selector_error.contains("`{text}` is not defined here"),
+        "{selector_error}"
+    );
     let error = refusal("system: a\nport: 80\nserver: {start: []}\n");
     assert!(error.starts_with("my.yaml:3:"), "{error}");
 }
 
 #[test]
-fn a_program_that_is_missing_is_named_with_the_package_that_brings_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("my.yaml");
+fn a_missing_program_is_reported_with_its_package() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("my.yaml");
     let text = "package: nostore-server\noperations: {read: {get: /}}\n";
     let text = format!("{HEAD}{text}").replace("start: [a]", "start: [no-such-program]");
     std::fs::write(&path, text).unwrap();
@@ -72,9 +75,9 @@ fn a_program_that_is_missing_is_named_with_the_package_that_brings_it() {
 }
 
 #[test]
-fn a_source_file_that_is_missing_is_named_with_the_folder_where_it_should_be() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("my.yaml");
+fn a_missing_source_file_is_reported_with_its_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("my.yaml");
     let text = format!("{HEAD}operations: {{read: {{get: /}}}}\n");
     std::fs::write(&path, text.replace("start: [a]", "start: [sh, stroe.sh]")).unwrap();
     let made = by_name(&path.display().to_string(), Options::default());
@@ -83,12 +86,12 @@ fn a_source_file_that_is_missing_is_named_with_the_folder_where_it_should_be() {
         error.starts_with("a: there is no file stroe.sh in "),
         "{error}"
     );
-    std::fs::write(folder.path().join("stroe.sh"), "").unwrap();
+    std::fs::write(dir.path().join("stroe.sh"), "").unwrap();
     by_name(&path.display().to_string(), Options::default()).unwrap();
 }
 
 #[test]
-fn a_store_is_installed_only_with_all_that_it_runs() {
+fn a_store_counts_as_installed_only_if_all_its_programs_are() {
     let installed = |server: &str| {
         let text = format!("{HEAD}operations: {{read: {{get: /}}}}").replace("start: [a]", server);
         programs::installed(&Description::parse(&text, "my.yaml").unwrap())

@@ -3,7 +3,7 @@
 use super::ask::{Ask, Several};
 use super::description::Within;
 use super::template::{Check, Template};
-use super::{Described, OnNode, steps};
+use super::{Described, NodeContext, steps};
 use crate::{Result, Servers};
 use serde::Deserialize;
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl Upkeep {
         failed
     }
 
-    async fn perform_on(&self, system: &Described, node: OnNode) -> Result<()> {
+    async fn perform_on(&self, system: &Described, node: NodeContext) -> Result<()> {
         let command = (!self.command.is_empty()).then(|| Ask {
             command: self.command.clone(),
             ..Ask::default()
@@ -80,7 +80,7 @@ mod tests {
     use crate::described::Description;
 
     #[test]
-    fn what_can_not_be_performed_or_tried_is_refused_with_its_place() {
+    fn invalid_maintenance_tasks_and_tuning_values_are_rejected() {
         for (fields, named) in [
             (
                 "upkeep: {sweep: {every: 5s}}",

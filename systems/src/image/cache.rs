@@ -15,7 +15,7 @@ use testbed::tree::{self, Tree, at};
 const CONFIGURATION: &str = "config.json";
 
 #[derive(Serialize, Deserialize)]
-struct Note {
+struct SourceRecord {
     /// Fingerprint of the source's files when they were read.
     stamp: Option<String>,
     id: String,
@@ -38,24 +38,24 @@ struct Layers {
 impl Image {
     /// Opens an image from the cache, adding it first if it is new or its files have changed. The callback receives
     /// progress messages.
-    pub fn open(source: &Source, tell: &(dyn Fn(&str) + Sync)) -> io::Result<Self> {
+    pub fn open(source: &Source, progress: &(dyn Fn(&str) + Sync)) -> io::Result<Self> {
         let stamp = source
             .path()
             .map(|path| Tree::of(path)?.stamp())
             .transpose()?;
-        let cache = folder()?;
+        let cache = cache_dir()?;
         let name = cache.join(format!(
             "source-{}",
             &sha256(format!("{source:?}").as_bytes())[..16]
         ));
         let lock = File::create(name.with_extension("lock")).map_err(at(&cache))?;
         if lock.try_lock().is_err() {
-            tell("waiting for another shakedown process to finish reading it");
+            progress("waiting for another shakedown process to finish reading it");
             lock.lock()?;
         }
         let noted = fs::read(&name)
             .ok()
-            .and_then(|note| serde_json::from_slice::<Note>(&note).ok());
+            .and_then(|note| serde_json::from_slice::<SourceRecord>(&note).ok());
         if let Some(note) = noted.as_ref().filter(|note| note.stamp == stamp)
             && let Ok(image) = Self::cached(&cache, note)
         {
@@ -69,13 +69,13 @@ impl Image {
         // A pull has its own tokio runtime, which cannot run on one of the caller's threads.
         let added = std::thread::scope(|scope| {
             scope
-                .spawn(|| add(source, &cache, &work, &downloads, tell))
+                .spawn(|| add(source, &cache, &work, &downloads, progress))
                 .join()
         });
         tree::remove(&work)?;
         let (id, digest) = added.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         tree::remove(&downloads)?;
-        let note = Note { stamp, id, digest };
+        let note = SourceRecord { stamp, id, digest };
         fs::write(&name, serde_json::to_vec(&note)?)?;
         let image = Self::cached(&cache, &note)?;
         // A new build of an image replaces the previous one, unless a run is still using it.
@@ -89,41 +89,38 @@ impl Image {
         Ok(image)
     }
 
-    fn cached(cache: &Path, note: &Note) -> io::Result<Self> {
-        let folder = cache.join(&note.id);
-        let configuration = folder.join(CONFIGURATION);
+    fn cached(cache: &Path, note: &SourceRecord) -> io::Result<Self> {
+        let dir = cache.join(&note.id);
+        let configuration = dir.join(CONFIGURATION);
         let used = File::open(&configuration)?;
         used.lock_shared()?;
-        let said: Configuration = serde_json::from_slice(&fs::read(&configuration)?)?;
+        let parsed: Configuration = serde_json::from_slice(&fs::read(&configuration)?)?;
         Ok(Self {
             id: note.id.clone(),
             digest: note.digest.clone(),
-            root: folder.join("root"),
+            root: dir.join("root"),
             configuration,
-            processor: said.architecture.map(|name| processor(&name).to_owned()),
-            defaults: said.config.unwrap_or_default(),
+            processor: parsed.architecture.map(|name| processor(&name).to_owned()),
+            defaults: parsed.config.unwrap_or_default(),
             _used: used,
         })
     }
 }
 
-fn folder() -> io::Result<PathBuf> {
+fn cache_dir() -> io::Result<PathBuf> {
     let named = std::env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute());
     let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")));
-    let folder = std::path::absolute(caches.unwrap_or_default().join("shakedown/images"))?;
-    let made = DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&folder);
+    let dir = std::path::absolute(caches.unwrap_or_default().join("shakedown/images"))?;
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
     made.map_err(|error| {
         io::Error::other(format!(
             "{}: {error}; set XDG_CACHE_HOME to cache images elsewhere",
-            folder.display()
+            dir.display()
         ))
     })?;
-    Ok(folder)
+    Ok(dir)
 }
 
 /// Adds an image to the cache, and returns its id and digest.
@@ -132,7 +129,7 @@ fn add(
     cache: &Path,
     work: &Path,
     downloads: &Path,
-    tell: &dyn Fn(&str),
+    progress: &dyn Fn(&str),
 ) -> io::Result<(String, Option<String>)> {
     let (store, manifest): (Box<dyn Store + '_>, Manifest) = match source {
         Source::Folder(path) if !path.is_dir() => {
@@ -141,23 +138,23 @@ fn add(
             ));
         }
         Source::Folder(path) => {
-            tell(&format!("copying it to {}", cache.display()));
+            progress(&format!("copying it to {}", cache.display()));
             let (files, packed) = (Tree::of(path)?, work.join("packed"));
             let configuration = format!(
                 r#"{{"rootfs":{{"diff_ids":["sha256:{}"]}}}}"#,
                 files.sha256()?
             );
-            let id = keep(configuration.as_bytes(), cache, work, |root| {
+            let id = store_image(configuration.as_bytes(), cache, work, |root| {
                 files.pack(File::create(&packed)?)?;
                 tree::unpack(&mut tree::decompressed(File::open(&packed)?)?, root)
             })?;
             return Ok((id, None));
         }
         Source::Saved(path, tag) => {
-            let mut folder = path.clone();
+            let mut dir = path.clone();
             if !path.is_dir() {
-                folder = work.join("archive");
-                tree::unpack(&mut tree::decompressed(File::open(path)?)?, &folder).map_err(
+                dir = work.join("archive");
+                tree::unpack(&mut tree::decompressed(File::open(path)?)?, &dir).map_err(
                     |error| {
                         let error = error.to_string();
                         io::Error::other(format!(
@@ -167,12 +164,12 @@ fn add(
                     },
                 )?;
             }
-            let manifest = manifest::saved(&folder, tag.as_deref())?;
-            (Box::new(folder), manifest)
+            let manifest = manifest::saved(&dir, tag.as_deref())?;
+            (Box::new(dir), manifest)
         }
         Source::Registry(name) => {
-            let registry = Registry::new(name, downloads, tell)?;
-            tell(&format!("pulling it from {}", registry.name.host));
+            let registry = Registry::new(name, downloads, progress)?;
+            progress(&format!("pulling it from {}", registry.name.host));
             let manifest = manifest::follow(&registry, &registry.name.reference)?;
             (Box::new(registry), manifest)
         }
@@ -191,9 +188,9 @@ fn add(
             digests.len()
         )));
     }
-    let id = keep(&configuration, cache, work, |root| {
+    let id = store_image(&configuration, cache, work, |root| {
         for (number, (layer, digest)) in (1..).zip(manifest.layers.iter().zip(&digests)) {
-            tell(&format!(
+            progress(&format!(
                 "unpacking layer {number} of {count} to {}",
                 cache.display()
             ));
@@ -211,7 +208,7 @@ fn add(
 }
 
 /// Calls `fill` to populate the root directory of an image, unless the image is already cached. Returns its id.
-fn keep(
+fn store_image(
     configuration: &[u8],
     cache: &Path,
     work: &Path,

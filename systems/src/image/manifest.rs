@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use testbed::content::sha256;
 use testbed::tree::{at, resolve};
 
-const DOCUMENT_MOST: u64 = 16 << 20;
+const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 /// Maximum nesting depth of image indexes.
-const DEPTH_MOST: usize = 4;
+const MAX_INDEX_DEPTH: usize = 4;
 
 /// Provides the blobs and manifests of images, by digest or name.
 pub trait Store {
@@ -65,9 +65,9 @@ struct Platform {
 }
 
 /// Returns the manifest of the saved image with this tag, or of the only image in the directory.
-pub fn saved(folder: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
-    let read = |name| document(folder.blob(name)?, name);
-    let has = |name| Path::join(folder, name).exists();
+pub fn saved(dir: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
+    let read = |name| document(dir.blob(name)?, name);
+    let has = |name| Path::join(dir, name).exists();
     if has("manifest.json") {
         let all: Vec<Manifest> = parse(&read("manifest.json")?, "manifest.json")?;
         return tagged(all, tag, |one| one.repo_tags.clone().unwrap_or_default());
@@ -90,7 +90,7 @@ pub fn saved(folder: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
     } else {
         tagged(index.manifests, tag, name)?
     };
-    follow(folder, &chosen.digest)
+    follow(dir, &chosen.digest)
 }
 
 fn tagged<T>(
@@ -133,7 +133,7 @@ fn for_this_machine(all: Vec<Descriptor>) -> io::Result<Descriptor> {
 /// Resolves a tag or a digest to a manifest, following indexes.
 pub fn follow(store: &dyn Store, reference: &str) -> io::Result<Manifest> {
     let (mut reference, mut digest) = (reference.to_owned(), None);
-    for _ in 0..DEPTH_MOST {
+    for _ in 0..MAX_INDEX_DEPTH {
         let bytes = document(store.manifest(&reference)?, &reference)?;
         digest.get_or_insert_with(|| format!("sha256:{}", sha256(&bytes)));
         let found: Oci = parse(&bytes, "manifest")?;
@@ -155,7 +155,7 @@ pub fn follow(store: &dyn Store, reference: &str) -> io::Result<Manifest> {
 /// Reads a small file, and verifies its hash if `name` is a digest.
 pub fn document(file: File, name: &str) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    file.take(DOCUMENT_MOST).read_to_end(&mut bytes)?;
+    file.take(MAX_DOCUMENT_BYTES).read_to_end(&mut bytes)?;
     if name.contains(':') {
         verify(&sha256(&bytes), name)?;
     }

@@ -17,7 +17,7 @@ use testbed::tree::resolve;
 /// The `PATH` of an image that does not set one.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// CPU architectures whose OCI name differs from their Linux name.
-const PROCESSORS: [(&str, &str); 2] = [("amd64", "x86_64"), ("arm64", "aarch64")];
+const ARCHITECTURES: [(&str, &str); 2] = [("amd64", "x86_64"), ("arm64", "aarch64")];
 
 /// Where an image comes from.
 #[derive(Clone, Debug, PartialEq)]
@@ -61,18 +61,18 @@ pub struct Defaults {
 impl Source {
     /// Interprets the `image:` field of a description in the given directory. A name that looks like a path is never
     /// sent to a registry.
-    pub fn of(name: &str, folder: &Path) -> Self {
+    pub fn of(name: &str, dir: &Path) -> Self {
         let (path, tag) = match name.split_once(':') {
-            Some((path, tag)) if !folder.join(name).exists() => (path, Some(tag.to_owned())),
+            Some((path, tag)) if !dir.join(name).exists() => (path, Some(tag.to_owned())),
             _ => (name, None),
         };
         let is_path = path.starts_with(['.', '/', '~'])
             || [".tar", ".tgz", ".gz", ".zst"]
                 .iter()
                 .any(|end| path.to_lowercase().ends_with(end))
-            || folder.join(path).join("oci-layout").exists();
+            || dir.join(path).join("oci-layout").exists();
         if is_path {
-            Self::Saved(folder.join(path).components().collect(), tag)
+            Self::Saved(dir.join(path).components().collect(), tag)
         } else {
             Self::Registry(name.to_owned())
         }
@@ -88,24 +88,24 @@ impl Source {
 
 impl Defaults {
     /// Returns the entry point followed by the given arguments, or by the image's default command if there are none.
-    pub fn command(&self, entrypoint: Option<Vec<String>>, mut words: Vec<String>) -> Vec<String> {
+    pub fn command(&self, entrypoint: Option<Vec<String>>, mut argv: Vec<String>) -> Vec<String> {
         if let Some(entrypoint) = entrypoint {
-            return [entrypoint, words].concat();
+            return [entrypoint, argv].concat();
         }
         let mut entrypoint = self.entrypoint.clone().unwrap_or_default();
         let own = self.cmd.clone().unwrap_or_default();
-        match (entrypoint.last(), words.first()) {
-            (_, None) => words = own,
+        match (entrypoint.last(), argv.first()) {
+            (_, None) => argv = own,
             (None, Some(first)) if first.starts_with('-') => {
                 entrypoint.extend(own.into_iter().take(1))
             }
             // The description repeats the program's name, as it would for an installed program.
             (Some(program), Some(first)) if Path::new(program).ends_with(first) => {
-                drop(words.remove(0))
+                drop(argv.remove(0))
             }
             _ => {}
         }
-        [entrypoint, words].concat()
+        [entrypoint, argv].concat()
     }
 
     pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
@@ -126,16 +126,14 @@ impl Defaults {
 impl Image {
     /// Locates a program in the image. `path` is a colon-separated list of directories.
     pub fn find(&self, word: &str, path: &str) -> Option<PathBuf> {
-        let folders = if word.contains('/') {
+        let dirs = if word.contains('/') {
             self.defaults.working_dir.as_deref().unwrap_or_default()
         } else {
             path
         };
-        let places = folders
-            .split(':')
-            .map(|folder| Path::new(folder).join(word));
-        places
-            .flat_map(|place| resolve(&self.root, &place))
+        let candidates = dirs.split(':').map(|dir| Path::new(dir).join(word));
+        candidates
+            .flat_map(|candidate| resolve(&self.root, &candidate))
             .find(|file| file.is_file())
     }
 
@@ -150,7 +148,7 @@ impl Image {
             .unwrap_or("0");
         let (user, group) = named.split_once(':').unwrap_or((named, ""));
         let (mut uid, mut fields) = self.account("/etc/passwd", user)?;
-        if uid == 0 && (ordinary || self.leaves_root()) {
+        if uid == 0 && (ordinary || self.drops_root()) {
             (uid, fields) = self.account("/etc/passwd", "1000")?;
         }
         let gid = match group {
@@ -178,10 +176,10 @@ impl Image {
     }
 
     /// Returns whether the entry point is a script that switches to another user when it is started as root.
-    fn leaves_root(&self) -> bool {
-        let words = self.defaults.entrypoint.iter().flatten();
+    fn drops_root(&self) -> bool {
+        let argv = self.defaults.entrypoint.iter().flatten();
         let files =
-            words.filter_map(|word| File::open(self.find(word, &self.defaults.path())?).ok());
+            argv.filter_map(|word| File::open(self.find(word, &self.defaults.path())?).ok());
         let mut texts = files.flat_map(|file| io::read_to_string(file.take(1 << 20)));
         texts.any(|text| {
             ["gosu", "su-exec", "setpriv", "--userspec"]
@@ -193,7 +191,7 @@ impl Image {
 
 /// Converts an OCI architecture name to its Linux name.
 fn processor(architecture: &str) -> &str {
-    let known = PROCESSORS.iter().find(|(name, _)| *name == architecture);
+    let known = ARCHITECTURES.iter().find(|(name, _)| *name == architecture);
     known.map_or(architecture, |(_, processor)| processor)
 }
 
@@ -202,9 +200,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_a_description_follow_the_entry_point() {
-        let words = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
-        for (entrypoint, cmd, start, whole) in [
+    fn the_start_arguments_follow_the_entry_point() {
+        let argv = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
+        for (entrypoint, cmd, start, expected) in [
             ("enter.sh", "db -x", "", "enter.sh db -x"),
             ("enter.sh", "db -x", "db -y", "enter.sh db -y"),
             ("/bin/db", "", "db -y", "/bin/db -y"),
@@ -212,19 +210,19 @@ mod tests {
             ("", "db -x", "-y", "db -y"),
             ("", "sh", "db", "db"),
         ] {
-            let (entrypoint, cmd) = (Some(words(entrypoint)), Some(words(cmd)));
+            let (entrypoint, cmd) = (Some(argv(entrypoint)), Some(argv(cmd)));
             let defaults = Defaults {
                 entrypoint,
                 cmd,
                 ..Defaults::default()
             };
-            assert_eq!(defaults.command(None, words(start)), words(whole));
-            assert_eq!(defaults.command(Some(vec![]), words(start)), words(start));
+            assert_eq!(defaults.command(None, argv(start)), argv(expected));
+            assert_eq!(defaults.command(Some(vec![]), argv(start)), argv(start));
         }
     }
 
     #[test]
-    fn a_file_that_is_missing_is_not_taken_for_a_name_to_pull() {
+    fn a_missing_file_is_not_mistaken_for_a_registry_name() {
         let of = |name| Source::of(name, Path::new("/none"));
         assert_eq!(of("db.TAR"), Source::Saved("/none/db.TAR".into(), None));
         assert_eq!(

@@ -1,8 +1,8 @@
 //! A Maelstrom client, which identifies itself to the nodes by a unique name.
 
 use super::Workload;
-use crate::request::{CONNECT_LIMIT, Failure, connect, within};
-use crate::{Client, described::OnNode};
+use crate::request::{CONNECT_TIMEOUT, Failure, connect, within};
+use crate::{Client, described::NodeContext};
 use async_trait::async_trait;
 use checker::{Op, Outcome};
 use serde_json::{Value as Json, json};
@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 pub struct MaelstromClient {
     workload: Workload,
-    node: OnNode,
+    node: NodeContext,
     connection: Option<Connection>,
 }
 
@@ -22,11 +22,11 @@ pub struct MaelstromClient {
 struct Connection {
     name: String,
     stream: BufReader<TcpStream>,
-    asked: u64,
+    last_msg_id: u64,
 }
 
 impl MaelstromClient {
-    pub fn new(workload: Workload, node: OnNode) -> Self {
+    pub fn new(workload: Workload, node: NodeContext) -> Self {
         Self {
             workload,
             node,
@@ -36,31 +36,31 @@ impl MaelstromClient {
 
     /// Sends the request for an operation, and returns the body of the response. The request is also appended to
     /// `transcript`.
-    async fn ask(
+    async fn send(
         &mut self,
         op: &Op,
         limit: Duration,
-        said: &mut Vec<String>,
+        transcript: &mut Vec<String>,
     ) -> Result<Json, Failure> {
         static CLIENTS: AtomicU64 = AtomicU64::new(1);
         let unsupported = || Failure::definite(format!("unsupported: {}", op.name()));
         let mut body = self.workload.request(op).ok_or_else(unsupported)?;
-        let message = said.push_mut(String::new());
+        let message = transcript.push_mut(String::new());
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => Connection {
-                stream: BufReader::new(connect(self.node.server(None), CONNECT_LIMIT).await?),
+                stream: BufReader::new(connect(self.node.server(None), CONNECT_TIMEOUT).await?),
                 name: format!("c{}", CLIENTS.fetch_add(1, Ordering::Relaxed)),
-                asked: 0,
+                last_msg_id: 0,
             },
         };
-        connection.asked += 1;
-        body["msg_id"] = connection.asked.into();
+        connection.last_msg_id += 1;
+        body["msg_id"] = connection.last_msg_id.into();
         let node = self.node.node().id();
         *message = json!({"src": connection.name, "dest": node, "body": body}).to_string();
-        let answer = within(limit, connection.exchange(message)).await?;
+        let response = within(limit, connection.exchange(message)).await?;
         self.connection = Some(connection);
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -73,9 +73,9 @@ impl Connection {
             if self.stream.read_line(&mut line).await? == 0 {
                 return Err(std::io::ErrorKind::UnexpectedEof.into());
             }
-            let mut answer: Json = serde_json::from_str(&line)?;
-            if answer["body"]["in_reply_to"] == self.asked {
-                return Ok(answer["body"].take());
+            let mut response: Json = serde_json::from_str(&line)?;
+            if response["body"]["in_reply_to"] == self.last_msg_id {
+                return Ok(response["body"].take());
             }
         }
     }
@@ -88,12 +88,12 @@ impl Client for MaelstromClient {
     }
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
-        let mut said = Vec::new();
-        let answer = self.ask(op, deadline, &mut said).await;
-        said.extend(answer.iter().map(Json::to_string));
-        match answer {
-            Ok(answer) => (self.workload.outcome(op, &answer), said),
-            Err(failure) => (failure.outcome(op), said),
+        let mut transcript = Vec::new();
+        let response = self.send(op, deadline, &mut transcript).await;
+        transcript.extend(response.iter().map(Json::to_string));
+        match response {
+            Ok(response) => (self.workload.outcome(op, &response), transcript),
+            Err(failure) => (failure.outcome(op), transcript),
         }
     }
 

@@ -35,9 +35,9 @@ pub enum Workload {
 impl Workload {
     /// Returns the request body for an operation, or `None` if the workload does not support it.
     pub(crate) fn request(self, op: &Op) -> Option<Json> {
-        let asked = format!("{{{}}}", single::asked(op));
-        let asked: Json = serde_json::from_str(&asked).ok()?;
-        let (key, value) = (&asked["key"], &asked["value"]);
+        let encoded = format!("{{{}}}", single::asked(op));
+        let encoded: Json = serde_json::from_str(&encoded).ok()?;
+        let (key, value) = (&encoded["key"], &encoded["value"]);
         let steps = |own: &str| {
             let mut steps = value.as_array()?.iter();
             let known = |step: &Json| step[0] == "r" || step[0] == own;
@@ -61,36 +61,39 @@ impl Workload {
     }
 
     /// Converts a response body to the outcome of the operation.
-    pub(crate) fn outcome(self, op: &Op, answer: &Json) -> Outcome {
-        let kind = answer["type"].as_str().unwrap_or_default();
+    pub(crate) fn outcome(self, op: &Op, response: &Json) -> Outcome {
+        let kind = response["type"].as_str().unwrap_or_default();
         if kind == "error" {
-            return error(op, answer);
+            return error(op, response);
         }
         if !kind.ends_with("_ok") {
-            return Failure::bad_answer(answer).outcome(op);
+            return Failure::bad_response(response).outcome(op);
         }
         if op.gives_nothing() {
             return Outcome::Ok(Ret::Done);
         }
-        let given = match self {
-            Self::LinKv => answer["value"].clone(),
-            Self::TxnListAppend | Self::TxnRwRegister => answer["txn"].clone(),
+        let result = match self {
+            Self::LinKv => response["value"].clone(),
+            Self::TxnListAppend | Self::TxnRwRegister => response["txn"].clone(),
             // An id can be any JSON value.
-            Self::UniqueIds => match &answer["id"] {
+            Self::UniqueIds => match &response["id"] {
                 id @ (Json::Number(_) | Json::String(_)) => id.clone(),
                 id => id.to_string().into(),
             },
         };
-        request::outcome(op, single::given(op, &given).map_err(Failure::bad_answer))
+        request::outcome(
+            op,
+            single::given(op, &result).map_err(Failure::bad_response),
+        )
     }
 }
 
-fn error(op: &Op, answer: &Json) -> Outcome {
-    let code = answer["code"].as_i64().unwrap_or_default();
+fn error(op: &Op, response: &Json) -> Outcome {
+    let code = response["code"].as_i64().unwrap_or_default();
     if let (NO_SUCH_KEY, Op::Read { key }) = (code, op) {
         return Outcome::Ok(Ret::Value(store::unwritten(key)));
     }
-    let text = answer["text"].as_str().unwrap_or_default();
+    let text = response["text"].as_str().unwrap_or_default();
     let reason = Reason::new(format!("error-{code}: {text}"));
     if DEFINITE.contains(&code) {
         Failure::Definite(reason).outcome(op)
@@ -105,7 +108,7 @@ mod tests {
     use checker::Value;
 
     #[test]
-    fn operations_are_asked_for_in_the_words_of_the_workload() {
+    fn operations_are_encoded_for_the_workload() {
         let cas = Op::Cas {
             key: 1.into(),
             from: 2.into(),

@@ -22,12 +22,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Timeout for the program's response to `init`.
-const INIT_LIMIT: Duration = Duration::from_secs(10);
-const CONNECT_LIMIT: Duration = Duration::from_millis(300);
+const INIT_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// A link that makes no progress for this long is closed, and its queued messages are dropped.
-const STUCK: Duration = Duration::from_secs(1);
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of queued messages per destination.
-const QUEUE: usize = 10_000;
+const MAX_QUEUED_MESSAGES: usize = 10_000;
 
 #[derive(Clone, Debug)]
 pub struct Node {
@@ -39,7 +39,7 @@ pub struct Node {
 }
 
 /// Routes messages to the program, to peers and to clients.
-struct Switch {
+struct Router {
     name: String,
     program: SyncSender<String>,
     peers: HashMap<String, SyncSender<String>>,
@@ -57,7 +57,7 @@ impl Node {
         let mut child = self.start(read_end)?;
         let output = child.stdout.take();
         let output = output.ok_or_else(|| io::Error::from(io::ErrorKind::BrokenPipe))?;
-        let (program, lines) = sync_channel::<String>(QUEUE);
+        let (program, lines) = sync_channel::<String>(MAX_QUEUED_MESSAGES);
         thread::spawn(move || {
             let mut lines = lines.into_iter();
             // A failed write means that the program has exited.
@@ -65,32 +65,32 @@ impl Node {
         });
         let mut links = Vec::new();
         let peers = self.peers.iter().map(|(name, address)| {
-            let (sender, messages) = sync_channel(QUEUE);
+            let (sender, messages) = sync_channel(MAX_QUEUED_MESSAGES);
             links.push((*address, messages));
             (name.clone(), sender)
         });
-        let switch = Arc::new(Switch {
+        let router = Arc::new(Router {
             name: self.name.clone(),
             program,
             peers: peers.collect(),
             clients: Mutex::default(),
         });
         for (address, messages) in links {
-            let switch = Arc::clone(&switch);
-            thread::spawn(move || switch.link(address, &messages));
+            let router = Arc::clone(&router);
+            thread::spawn(move || router.link(address, &messages));
         }
         let mut output = BufReader::new(output);
-        self.initialize(&switch, &mut output)?;
+        self.initialize(&router, &mut output)?;
         let listener = TcpListener::bind(self.listen)?;
-        let receiving = Arc::clone(&switch);
+        let receiving = Arc::clone(&router);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let switch = Arc::clone(&receiving);
-                thread::spawn(move || switch.receive(stream));
+                let router = Arc::clone(&receiving);
+                thread::spawn(move || router.receive(stream));
             }
         });
         while let Some(message) = read(&mut output)? {
-            switch.send(message);
+            router.send(message);
         }
         Ok(child.wait()?.code().unwrap_or(1))
     }
@@ -111,20 +111,21 @@ impl Node {
     }
 
     /// Sends `init` to the program, and waits for `init_ok`.
-    fn initialize(&self, switch: &Switch, output: &mut BufReader<ChildStdout>) -> io::Result<()> {
+    fn initialize(&self, router: &Router, output: &mut BufReader<ChildStdout>) -> io::Result<()> {
         let mut names: Vec<&str> = self.peers.iter().map(|(name, _)| name.as_str()).collect();
         names.push(&self.name);
         names.sort_by_key(|name| (name.len(), *name));
         let body = json!({"type": "init", "msg_id": 1, "node_id": self.name, "node_ids": names});
         let message = json!({"id": 0, "src": "c0", "dest": self.name, "body": body});
-        switch.tell_program(&message);
+        router.send_to_program(&message);
         let (start, name) = (Instant::now(), self.name.clone());
         let (done, waiting) = sync_channel::<()>(1);
         // The blocking read cannot be cancelled, so a timeout exits the whole process.
         thread::spawn(move || {
-            if waiting.recv_timeout(INIT_LIMIT) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
+            if waiting.recv_timeout(INIT_TIMEOUT) == Err(std::sync::mpsc::RecvTimeoutError::Timeout)
+            {
                 eprintln!(
-                    "{name}: no `init_ok` within {INIT_LIMIT:?}; does the program flush its output after each line?"
+                    "{name}: no `init_ok` within {INIT_TIMEOUT:?}; does the program flush its output after each line?"
                 );
                 std::process::exit(1);
             }
@@ -139,7 +140,7 @@ impl Node {
                 drop(done);
                 return Ok(());
             }
-            switch.send(message);
+            router.send(message);
         }
     }
 }
@@ -164,8 +165,8 @@ fn read(output: &mut impl BufRead) -> io::Result<Option<Json>> {
     }
 }
 
-impl Switch {
-    fn tell_program(&self, message: &Json) {
+impl Router {
+    fn send_to_program(&self, message: &Json) {
         // Sending fails only if the program has exited.
         let _ = self.program.send(message.to_string());
     }
@@ -173,7 +174,7 @@ impl Switch {
     fn send(&self, message: Json) {
         let to = message["dest"].as_str().unwrap_or_default();
         if to == self.name {
-            return self.tell_program(&message);
+            return self.send_to_program(&message);
         }
         if let Some(peer) = self.peers.get(to) {
             // The message is dropped if the queue is full.
@@ -195,7 +196,7 @@ impl Switch {
         eprintln!("unknown destination `{to}`: {message}");
         let text = format!("unknown destination {to}");
         let body = json!({"type": "error", "in_reply_to": message["body"]["msg_id"], "code": 10, "text": text});
-        self.tell_program(&json!({"src": to, "dest": self.name, "body": body}));
+        self.send_to_program(&json!({"src": to, "dest": self.name, "body": body}));
     }
 
     /// Passes the messages from a client or another node to the program.
@@ -203,7 +204,7 @@ impl Switch {
         let stream = Arc::new(stream);
         // Errors are ignored, because neither option affects what is received.
         let _ = stream.set_nodelay(true);
-        let _ = stream.set_write_timeout(Some(STUCK));
+        let _ = stream.set_write_timeout(Some(STALL_TIMEOUT));
         let mut lines = BufReader::new(&*stream);
         while let Ok(Some(message)) = read(&mut lines) {
             let from = message["src"].as_str().unwrap_or_default();
@@ -212,7 +213,7 @@ impl Switch {
                     .lock()
                     .insert(from.to_owned(), Arc::clone(&stream));
             }
-            self.tell_program(&message);
+            self.send_to_program(&message);
         }
         self.clients
             .lock()
@@ -224,22 +225,22 @@ impl Switch {
         let mut stream: Option<TcpStream> = None;
         while let Ok(message) = messages.recv() {
             let line = message + "\n";
-            let carried = match &mut stream {
+            let sent = match &mut stream {
                 Some(stream) => stream.write_all(line.as_bytes()),
                 None => connect(address).and_then(|mut new| {
                     new.write_all(line.as_bytes())?;
-                    let (switch, answers) = (Arc::clone(self), new.try_clone()?);
+                    let (router, responses) = (Arc::clone(self), new.try_clone()?);
                     thread::spawn(move || {
-                        let mut answers = BufReader::new(answers);
-                        while let Ok(Some(answer)) = read(&mut answers) {
-                            switch.send(answer);
+                        let mut responses = BufReader::new(responses);
+                        while let Ok(Some(response)) = read(&mut responses) {
+                            router.send(response);
                         }
                     });
                     stream = Some(new);
                     Ok(())
                 }),
             };
-            if carried.is_err() {
+            if sent.is_err() {
                 stream = None;
                 messages.try_iter().for_each(drop);
             }
@@ -248,10 +249,10 @@ impl Switch {
 }
 
 fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address, CONNECT_LIMIT)?;
+    let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
     stream.set_nodelay(true)?;
-    stream.set_write_timeout(Some(STUCK))?;
+    stream.set_write_timeout(Some(STALL_TIMEOUT))?;
     // Otherwise the kernel would retransmit with exponential backoff for minutes, long after a partition has healed.
-    SockRef::from(&stream).set_tcp_user_timeout(Some(STUCK))?;
+    SockRef::from(&stream).set_tcp_user_timeout(Some(STALL_TIMEOUT))?;
     Ok(stream)
 }

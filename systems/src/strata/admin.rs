@@ -5,7 +5,7 @@
 //! retried only after a definite refusal.
 
 use super::Strata;
-use super::status::of_shard;
+use super::status::shard_status;
 use crate::{Admin, Error, Result};
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const PAUSE: Duration = Duration::from_millis(100);
 /// Timeout of one attempt. A leader that has lost its quorum never responds, and another server may already be the
 /// leader.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSFER: &str = "/admin/transfer";
 /// Requests to this path are idempotent.
 const MEMBERS: &str = "/admin/members";
@@ -37,7 +37,7 @@ enum Refusal {
 impl Admin for Strata {
     async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
         let body = match to {
-            Some(node) => json!({ "to": self.seat(node)?.number }),
+            Some(node) => json!({ "to": self.member(node)?.number }),
             None => json!({}),
         };
         let (shard, end) = (self.shards.in_use(), Instant::now() + limit);
@@ -58,7 +58,7 @@ impl Admin for Strata {
 impl Strata {
     /// Applies the change to each shard in turn.
     async fn change_members(&self, change: &str, id: &NodeId, limit: Duration) -> Result<()> {
-        let body = json!({ change: { "id": self.seat(id)?.number } });
+        let body = json!({ change: { "id": self.member(id)?.number } });
         let end = Instant::now() + limit;
         for shard in 0..self.shards.count {
             self.administer(MEMBERS, body.clone(), shard, end).await?;
@@ -98,9 +98,9 @@ impl Strata {
 
     /// Returns the node whose server claims leadership in the highest term.
     async fn leader(&self, shard: usize) -> Result<NodeId> {
-        let answers = self.survey().await?;
-        let leading = answers.into_iter().filter_map(|(node, answer)| {
-            let status = of_shard(&answer, shard).ok()?;
+        let responses = self.poll_all().await?;
+        let leading = responses.into_iter().filter_map(|(node, response)| {
+            let status = shard_status(&response, shard).ok()?;
             (status.role == "leader").then_some((status.term, node))
         });
         leading
@@ -115,14 +115,14 @@ impl Strata {
         body: &Value,
         end: Instant,
     ) -> std::result::Result<(), (Refusal, String)> {
-        let patience = ATTEMPT_LIMIT.min(end.saturating_duration_since(Instant::now()));
-        let request = self.http.post(url).timeout(patience).json(body);
-        let response = request.send().await.map_err(unanswered)?;
+        let attempt_timeout = ATTEMPT_TIMEOUT.min(end.saturating_duration_since(Instant::now()));
+        let request = self.http.post(url).timeout(attempt_timeout).json(body);
+        let response = request.send().await.map_err(classify_error)?;
         if response.status().is_success() {
             return Ok(());
         }
         let status = response.status().as_u16();
-        let body = response.bytes().await.map_err(unanswered)?;
+        let body = response.bytes().await.map_err(classify_error)?;
         let error: ApiError = serde_json::from_slice(&body)
             .map_err(|_| (Refusal::Final, format!("status {status} without a reason")))?;
         let refusal = match error.code.as_str() {
@@ -136,7 +136,7 @@ impl Strata {
     }
 }
 
-fn unanswered(error: reqwest::Error) -> (Refusal, String) {
+fn classify_error(error: reqwest::Error) -> (Refusal, String) {
     let reason = if error.is_timeout() {
         "timed out".to_owned()
     } else {

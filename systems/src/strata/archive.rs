@@ -1,7 +1,7 @@
 //! Locates strata's archive in a run, and restores nodes from it.
 
 use super::settings::OWN_ARCHIVE;
-use super::{CARRIED, Seat, Strata};
+use super::{CARRIED, Member, Strata};
 use crate::{Archive, Error, Result, Servers, archive_folder, data_folder};
 use async_trait::async_trait;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use testbed::{Node, NodeId, ProcessState, Program};
 use tokio::time::Instant;
 
 /// Number of bytes to read from the end of the log of `strata restore`.
-const SAID_BYTES: u64 = 2_048;
+const LOG_TAIL_BYTES: u64 = 2_048;
 
 /// For each restored node, the duration of the restore in milliseconds, and whether its server has been started since.
 #[derive(Default)]
@@ -41,9 +41,9 @@ impl Strata {
         }
     }
 
-    fn restoring(&self, seat: &Seat, url: String) -> Program {
-        let node = seat.node.as_ref();
-        let mut program = self.program(seat);
+    fn restore_program(&self, member: &Member, url: String) -> Program {
+        let node = member.node.as_ref();
+        let mut program = self.program(member);
         let carried = self.binary.is_none().then(|| CARRIED.0.to_owned());
         program.args = carried.into_iter().collect();
         program.args.extend([
@@ -76,8 +76,8 @@ impl Archive for Strata {
     }
 
     async fn restore(&self, id: &NodeId, limit: Duration) -> Result<String> {
-        let seat = self.seat(id)?;
-        let node = seat.node.clone();
+        let member = self.member(id)?;
+        let node = member.node.clone();
         self.processes().check_none(id, "replaced")?;
         let url = self.archive_url(node.as_ref());
         let url = url.ok_or_else(|| {
@@ -85,14 +85,14 @@ impl Archive for Strata {
         })?;
         node.remove_folder(&data_folder(node.as_ref())).await?;
         let began = Instant::now();
-        let process = node.spawn(&self.restoring(&seat, url)).await?;
+        let process = node.spawn(&self.restore_program(&member, url)).await?;
         node.await_state(&process, ProcessState::Gone, limit)
             .await?;
         let took_ms = began.elapsed().as_secs_f64() * 1e3;
-        let said = node.read(&log(node.as_ref()), None, SAID_BYTES).await?;
-        let said = String::from_utf8_lossy(&said);
+        let output = node.read(&log(node.as_ref()), None, LOG_TAIL_BYTES).await?;
+        let output = String::from_utf8_lossy(&output);
         let begins = |line: &&str| line.starts_with("restored ") || line.starts_with("strata:");
-        match said.lines().rev().find(begins) {
+        match output.lines().rev().find(begins) {
             Some(line) if line.starts_with("restored") => {
                 self.shards.forget_archived();
                 let mut deployment = self.deployment.lock();

@@ -67,22 +67,22 @@ impl StrataClient {
         };
         let end = Instant::now() + deadline;
         loop {
-            self.shards.place(op, &mut kv);
+            self.shards.assign(op, &mut kv);
             let left = end.saturating_duration_since(Instant::now());
-            let answer = match left.as_millis() {
+            let response = match left.as_millis() {
                 0 => Err(Failure::definite(
                     "timeout: the deadline passed before the request was sent",
                 )),
-                _ => self.ask(kv, stale, left).await,
+                _ => self.send(kv, stale, left).await,
             };
-            match exchange.answered(answer) {
+            match exchange.answered(response) {
                 Turn::Ask(next) => kv = next,
                 Turn::End(outcome) => return outcome,
             }
         }
     }
 
-    async fn ask(
+    async fn send(
         &mut self,
         op: KvOp,
         stale: bool,
@@ -94,21 +94,21 @@ impl StrataClient {
             stale,
             timeout_ms: Some(deadline.as_millis().try_into().unwrap_or(u64::MAX)),
         };
-        let mut asked = self.http.post(&self.url).timeout(deadline);
+        let mut builder = self.http.post(&self.url).timeout(deadline);
         if let Some(snapshot) = &self.snapshot {
-            asked = asked.header(SNAPSHOT, snapshot);
+            builder = builder.header(SNAPSHOT, snapshot);
         }
-        let response = asked.json(&request).send().await.map_err(classify)?;
+        let response = builder.json(&request).send().await.map_err(classify)?;
         if let Some(snapshot) = response.headers().get(SNAPSHOT) {
             self.snapshot = Some(snapshot.clone());
         }
         let status = response.status();
         let body = response.bytes().await.map_err(classify)?;
         if status == reqwest::StatusCode::OK {
-            return serde_json::from_slice(&body).map_err(Failure::bad_answer);
+            return serde_json::from_slice(&body).map_err(Failure::bad_response);
         }
         let unexplained =
-            |_| Failure::bad_answer(format!("status {} without a reason", status.as_u16()));
+            |_| Failure::bad_response(format!("status {} without a reason", status.as_u16()));
         let error: ApiError = serde_json::from_slice(&body).map_err(unexplained)?;
         let reason = format!("{}: {}", error.code, error.message);
         Err(if error.definite {

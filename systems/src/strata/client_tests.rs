@@ -9,7 +9,7 @@ const DEADLINE: Duration = Duration::from_millis(400);
 
 /// How the server treats a connection.
 #[derive(Clone)]
-enum Manner {
+enum Behavior {
     /// Responds to each request with these bytes.
     Answer(String),
     /// Reads a request, writes these bytes, and closes the connection.
@@ -26,7 +26,7 @@ struct Server {
 }
 
 impl Server {
-    async fn start(manner: Manner) -> Self {
+    async fn start(behavior: Behavior) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Self {
             addr: listener.local_addr().unwrap(),
@@ -37,7 +37,7 @@ impl Server {
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 connections.fetch_add(1, Ordering::SeqCst);
-                tokio::spawn(converse(stream, manner.clone(), requests.clone()));
+                tokio::spawn(converse(stream, behavior.clone(), requests.clone()));
             }
         });
         server
@@ -53,16 +53,16 @@ impl Server {
     }
 }
 
-async fn converse(mut stream: TcpStream, manner: Manner, requests: Arc<AtomicUsize>) {
+async fn converse(mut stream: TcpStream, behavior: Behavior, requests: Arc<AtomicUsize>) {
     while read_request(&mut stream).await.is_some() {
         requests.fetch_add(1, Ordering::SeqCst);
-        match &manner {
-            Manner::Answer(text) => stream.write_all(text.as_bytes()).await.unwrap(),
-            Manner::Close(text) => {
+        match &behavior {
+            Behavior::Answer(text) => stream.write_all(text.as_bytes()).await.unwrap(),
+            Behavior::Close(text) => {
                 stream.write_all(text.as_bytes()).await.unwrap();
                 return;
             }
-            Manner::Hang => std::future::pending().await,
+            Behavior::Hang => std::future::pending().await,
         }
     }
 }
@@ -109,8 +109,8 @@ fn shown(outcome: Outcome) -> String {
 }
 
 /// Returns the outcomes of a write and a read against such a server, and checks that each is sent exactly once.
-async fn outcomes(manner: Manner) -> (String, String) {
-    let server = Server::start(manner).await;
+async fn outcomes(behavior: Behavior) -> (String, String) {
+    let server = Server::start(behavior).await;
     let wrote = shown(server.client().invoke(&write(), DEADLINE).await);
     let seen = shown(server.client().invoke(&read(), DEADLINE).await);
     assert_eq!(server.counts(), (2, 2), "nothing is retried");
@@ -123,7 +123,7 @@ fn http(status: &str, body: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_refused_connection_fails_for_certain() {
+async fn a_refused_connection_is_a_definite_failure() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     drop(listener);
@@ -140,8 +140,8 @@ async fn a_refused_connection_fails_for_certain() {
 }
 
 #[tokio::test]
-async fn a_connection_closed_without_an_answer_leaves_a_write_unknown_and_fails_a_read() {
-    let (wrote, seen) = outcomes(Manner::Close(String::new())).await;
+async fn a_connection_closed_without_a_response_leaves_a_write_unknown_and_fails_a_read() {
+    let (wrote, seen) = outcomes(Behavior::Close(String::new())).await;
     assert_eq!(
         wrote,
         "info broken: connection closed before message completed"
@@ -153,17 +153,17 @@ async fn a_connection_closed_without_an_answer_leaves_a_write_unknown_and_fails_
 }
 
 #[tokio::test]
-async fn an_answer_that_breaks_off_leaves_a_write_unknown_even_when_it_began_with_200() {
+async fn a_truncated_response_leaves_a_write_unknown_even_with_status_200() {
     let half = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{\"value\":";
-    let (wrote, seen) = outcomes(Manner::Close(half.to_owned())).await;
+    let (wrote, seen) = outcomes(Behavior::Close(half.to_owned())).await;
     assert!(wrote.starts_with("info broken: "), "{wrote}");
     assert!(seen.starts_with("fail broken: "), "{seen}");
 }
 
 #[tokio::test]
-async fn a_server_that_hangs_is_given_up_at_the_deadline() {
+async fn a_request_to_a_hung_server_times_out_at_the_deadline() {
     let start = tokio::time::Instant::now();
-    let (wrote, seen) = outcomes(Manner::Hang).await;
+    let (wrote, seen) = outcomes(Behavior::Hang).await;
     assert_eq!(
         (wrote.as_str(), seen.as_str()),
         ("info timeout", "fail timeout")
@@ -174,7 +174,7 @@ async fn a_server_that_hangs_is_given_up_at_the_deadline() {
 
 #[tokio::test]
 async fn an_error_that_the_server_calls_definite_fails_with_its_code() {
-    let (wrote, seen) = outcomes(Manner::Answer(http(
+    let (wrote, seen) = outcomes(Behavior::Answer(http(
         "503 Service Unavailable",
         "{\"code\":\"no-leader\",\"definite\":true,\"message\":\"election on\"}",
     )))
@@ -185,7 +185,7 @@ async fn an_error_that_the_server_calls_definite_fails_with_its_code() {
 
 #[tokio::test]
 async fn an_error_that_the_server_does_not_call_definite_leaves_a_write_unknown() {
-    let (wrote, seen) = outcomes(Manner::Answer(http(
+    let (wrote, seen) = outcomes(Behavior::Answer(http(
         "504 Gateway Timeout",
         "{\"code\":\"timeout\",\"definite\":false,\"message\":\"in 5 s\"}",
     )))
@@ -196,7 +196,7 @@ async fn an_error_that_the_server_does_not_call_definite_leaves_a_write_unknown(
 
 #[tokio::test]
 async fn a_cas_that_found_another_value_fails() {
-    let server = Server::start(Manner::Answer(http(
+    let server = Server::start(Behavior::Answer(http(
         "409 Conflict",
         "{\"code\":\"cas-mismatch\",\"definite\":true,\"message\":\"holds 3\"}",
     )))
@@ -211,12 +211,12 @@ async fn a_cas_that_found_another_value_fails() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_not_json_leaves_a_write_unknown() {
-    for answer in [
+async fn a_response_that_is_not_json_leaves_a_write_unknown() {
+    for response in [
         http("200 OK", "hello"),
         http("500 Internal Server Error", "hello"),
     ] {
-        let (wrote, seen) = outcomes(Manner::Answer(answer)).await;
+        let (wrote, seen) = outcomes(Behavior::Answer(response)).await;
         assert!(wrote.starts_with("info bad-answer: "), "{wrote}");
         assert!(seen.starts_with("fail bad-answer: "), "{seen}");
     }
@@ -224,12 +224,12 @@ async fn an_answer_that_is_not_json_leaves_a_write_unknown() {
 
 #[tokio::test]
 async fn a_redirect_is_not_followed() {
-    let elsewhere = Server::start(Manner::Answer(http("200 OK", ""))).await;
+    let elsewhere = Server::start(Behavior::Answer(http("200 OK", ""))).await;
     let location = format!(
         "HTTP/1.1 307 Temporary Redirect\r\nlocation: http://{}/v1/kv\r\ncontent-length: 0\r\n\r\n",
         elsewhere.addr
     );
-    let (wrote, seen) = outcomes(Manner::Answer(location)).await;
+    let (wrote, seen) = outcomes(Behavior::Answer(location)).await;
     assert_eq!(wrote, "info bad-answer: status 307 without a reason");
     assert_eq!(seen, "fail bad-answer: status 307 without a reason");
     assert_eq!(elsewhere.counts(), (0, 0));
@@ -237,7 +237,7 @@ async fn a_redirect_is_not_followed() {
 
 #[tokio::test]
 async fn one_connection_is_kept_until_it_is_dropped_on_purpose() {
-    let server = Server::start(Manner::Answer(http(
+    let server = Server::start(Behavior::Answer(http(
         "200 OK",
         "{\"value\":\"4\",\"index\":9}",
     )))

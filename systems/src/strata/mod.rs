@@ -39,7 +39,7 @@ pub const CLIENT_PORT: u16 = 7000;
 pub const PEER_PORT: u16 = 7001;
 
 /// Interval between readiness checks.
-const READY_PAUSE: Duration = Duration::from_millis(50);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The subcommand that runs the built-in strata, and the path of the running executable. That path stays valid if the
 /// file is replaced, so a rebuild during a run does not change the servers.
@@ -72,7 +72,7 @@ struct Deployment {
 }
 
 /// A node with its environment and the id of its server.
-struct Seat {
+struct Member {
     env: Arc<dyn Environment>,
     node: Arc<dyn Node>,
     number: usize,
@@ -82,16 +82,16 @@ impl Strata {
     /// Creates an adapter whose servers run `binary`. Validates the program and the settings, without modifying
     /// anything.
     pub fn new(binary: PathBuf, settings: BTreeMap<String, String>) -> Result<Self> {
-        Self::of(Some(binary), settings)
+        Self::with_binary(Some(binary), settings)
     }
 
     /// Creates an adapter whose servers run the current executable, which must support `strata serve`, as `shakedown`
     /// does.
     pub fn carried(settings: BTreeMap<String, String>) -> Result<Self> {
-        Self::of(None, settings)
+        Self::with_binary(None, settings)
     }
 
-    fn of(binary: Option<PathBuf>, settings: BTreeMap<String, String>) -> Result<Self> {
+    fn with_binary(binary: Option<PathBuf>, settings: BTreeMap<String, String>) -> Result<Self> {
         let settings = Settings::parse(&settings)?;
         let binary = binary.as_deref().map(executable).transpose()?;
         Ok(Self {
@@ -113,21 +113,21 @@ impl Strata {
             .ok_or_else(|| Error::Failed("strata is not set up on any node yet".into()))
     }
 
-    fn seat(&self, id: &NodeId) -> Result<Seat> {
+    fn member(&self, id: &NodeId) -> Result<Member> {
         let env = self.env()?;
         let position = env.nodes().iter().position(|node| node.id() == id);
         let Some(position) = position else {
             return Err(Error::Failed(format!("strata: there is no node {id}")));
         };
-        Ok(Seat {
+        Ok(Member {
             node: Arc::clone(&env.nodes()[position]),
             number: position + 1,
             env,
         })
     }
 
-    fn program(&self, seat: &Seat) -> Program {
-        let Seat { env, node, number } = seat;
+    fn program(&self, member: &Member) -> Program {
+        let Member { env, node, number } = member;
         let node = node.as_ref();
         let nodes = env.nodes().iter().enumerate();
         let peers: Vec<String> = nodes
@@ -169,7 +169,7 @@ impl Strata {
 
     /// Returns the client URL for a path on a node's server.
     fn url(&self, id: &NodeId, path: &str) -> Result<String> {
-        let server = self.seat(id)?.env.client_addr(id, CLIENT_PORT);
+        let server = self.member(id)?.env.client_addr(id, CLIENT_PORT);
         Ok(format!("http://{server}{path}"))
     }
 }
@@ -241,9 +241,10 @@ impl System for Strata {
         let env = self.env()?;
         let end = Instant::now() + limit;
         loop {
-            let answers = self.survey().await?;
+            let responses = self.poll_all().await?;
             let mut shards = 0..self.shards.count;
-            let Some(why) = shards.find_map(|shard| status::why_not_ready(&answers, shard)) else {
+            let Some(why) = shards.find_map(|shard| status::why_not_ready(&responses, shard))
+            else {
                 return Ok(());
             };
             self.processes.check_all(env.nodes()).await?;
@@ -252,12 +253,12 @@ impl System for Strata {
                     "strata is not ready after {limit:?}: {why}"
                 )));
             }
-            tokio::time::sleep(READY_PAUSE).await;
+            tokio::time::sleep(READY_POLL_INTERVAL).await;
         }
     }
 
     async fn connect(&self, id: &NodeId) -> Result<Box<dyn Client>> {
-        let env = self.seat(id)?.env;
+        let env = self.member(id)?.env;
         let addr = env.client_addr(id, CLIENT_PORT);
         Ok(Box::new(StrataClient::new(addr, self.shards.clone())?))
     }
@@ -286,25 +287,25 @@ impl Servers for Strata {
     }
 
     async fn start(&self, id: &NodeId) -> Result<Process> {
-        let seat = self.seat(id)?;
+        let member = self.member(id)?;
         self.deployment.lock().restores.started(id);
-        let mut program = self.program(&seat);
-        if let Some(upgraded) = self.releases.on(seat.node.as_ref()).await? {
+        let mut program = self.program(&member);
+        if let Some(upgraded) = self.releases.on(member.node.as_ref()).await? {
             program.path = upgraded;
             // The new release is the `strata` binary itself, so drop the `strata` subcommand.
             program.args.drain(..usize::from(self.binary.is_none()));
         }
-        self.processes.start(&seat.node, &program).await
+        self.processes.start(&member.node, &program).await
     }
 
     async fn wipe(&self, id: &NodeId) -> Result<()> {
-        let node = self.seat(id)?.node;
+        let node = self.member(id)?.node;
         self.processes.check_none(id, "removed")?;
-        let folder = data_folder(node.as_ref());
+        let dir = data_folder(node.as_ref());
         // Record this first: a server with a partly removed directory must not bootstrap a cluster either.
         self.deployment.lock().wiped.insert(id.clone());
-        node.remove_folder(&folder).await?;
-        Ok(node.make_folder(&folder).await?)
+        node.remove_folder(&dir).await?;
+        Ok(node.make_folder(&dir).await?)
     }
 
     fn releases(&self) -> Option<&Releases> {
@@ -312,7 +313,7 @@ impl Servers for Strata {
     }
 
     fn can_set(&self, setting: &str) -> bool {
-        settings::outlives_restart(setting)
+        settings::can_change_on_restart(setting)
     }
 
     fn set(&self, changed: &BTreeMap<String, String>) -> Result<()> {

@@ -7,8 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 /// Fake nodes that record the programs they are asked to run, each with a fake status server.
-pub(super) struct Stage {
-    folder: tempfile::TempDir,
+pub(super) struct FakeCluster {
+    root: tempfile::TempDir,
     nodes: Vec<Arc<dyn Node>>,
     pub(super) fakes: Vec<Arc<FakeNode>>,
     addrs: Vec<SocketAddr>,
@@ -26,15 +26,15 @@ pub(super) struct FakeNode {
     /// Error responses for admin requests, used from last to first. After that, the server responds with 200.
     pub(super) refusals: Mutex<Vec<(u16, &'static str)>>,
     /// The admin requests received so far.
-    pub(super) asked: Mutex<Vec<String>>,
+    pub(super) requests: Mutex<Vec<String>>,
 }
 
-impl Stage {
-    pub(super) async fn set(n: usize) -> Arc<Self> {
-        let folder = tempfile::tempdir().unwrap();
+impl FakeCluster {
+    pub(super) async fn new(n: usize) -> Arc<Self> {
+        let root = tempfile::tempdir().unwrap();
         let (mut fakes, mut addrs) = (Vec::new(), Vec::new());
         for i in 1..=n {
-            let dir = folder.path().join(format!("n{i}"));
+            let dir = root.path().join(format!("n{i}"));
             fs::create_dir(&dir).unwrap();
             let node = Arc::new(FakeNode {
                 id: NodeId::new(format!("n{i}")),
@@ -45,7 +45,7 @@ impl Stage {
                 signals: Mutex::default(),
                 status: Mutex::default(),
                 refusals: Mutex::default(),
-                asked: Mutex::default(),
+                requests: Mutex::default(),
             });
             addrs.push(serve_status(node.clone()).await);
             fakes.push(node);
@@ -53,7 +53,7 @@ impl Stage {
         let nodes = fakes.iter().map(|node| node.clone() as Arc<dyn Node>);
         Arc::new(Self {
             nodes: nodes.collect(),
-            folder,
+            root,
             fakes,
             addrs,
         })
@@ -61,7 +61,7 @@ impl Stage {
 
     /// Sets up strata on all nodes without starting it.
     pub(super) async fn strata(self: &Arc<Self>, settings: &[(&str, &str)]) -> Strata {
-        let binary = self.folder.path().join("strata");
+        let binary = self.root.path().join("strata");
         fs::write(&binary, "#!/bin/sh\n").unwrap();
         fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).unwrap();
         let settings = settings.iter().map(|(k, v)| (k.to_string(), v.to_string()));
@@ -70,7 +70,7 @@ impl Stage {
         strata
     }
 
-    pub(super) fn says(&self, i: usize, role: &str, leader: Option<&str>, commit: u64) {
+    pub(super) fn set_status(&self, i: usize, role: &str, leader: Option<&str>, commit: u64) {
         *self.fakes[i - 1].status.lock() = Some(Status {
             name: format!("n{i}"),
             role: role.into(),
@@ -91,7 +91,7 @@ async fn serve_status(node: Arc<FakeNode>) -> SocketAddr {
             if let Some(rest) = request.strip_prefix("POST ") {
                 let path = rest.split(' ').next().unwrap();
                 let body = request.rsplit("\r\n\r\n").next().unwrap();
-                node.asked.lock().push(format!("{path} {body}"));
+                node.requests.lock().push(format!("{path} {body}"));
                 let refusal = node.refusals.lock().pop();
                 let (code, body) = refusal.unwrap_or((200, "{}"));
                 let head = format!(
@@ -190,7 +190,7 @@ impl Node for FakeNode {
 }
 
 #[async_trait]
-impl Environment for Stage {
+impl Environment for FakeCluster {
     fn name(&self) -> &'static str {
         "stage"
     }
@@ -219,9 +219,9 @@ fn refusal(result: Result<Strata>) -> String {
 }
 
 #[test]
-fn a_program_that_is_missing_or_can_t_be_run_is_named() {
-    let folder = tempfile::tempdir().unwrap();
-    let missing = folder.path().join("strata");
+fn a_missing_or_non_executable_program_is_reported() {
+    let root = tempfile::tempdir().unwrap();
+    let missing = root.path().join("strata");
     let path = missing.display().to_string();
     let new = |path: &Path| Strata::new(path.to_owned(), BTreeMap::new());
     assert_eq!(
@@ -235,23 +235,25 @@ fn a_program_that_is_missing_or_can_t_be_run_is_named() {
         format!("the strata server program {path} is not executable")
     );
     assert_eq!(
-        refusal(new(folder.path())),
+        refusal(new(root.path())),
         format!(
             "the strata server program {} is not a file",
-            folder.path().display()
+            root.path().display()
         )
     );
 }
 
 #[tokio::test]
-async fn a_server_is_started_with_its_peers_its_folder_and_the_settings() {
-    let stage = Stage::set(3).await;
-    let strata = stage.strata(&[("sync", "never"), ("reads", "local")]).await;
+async fn a_server_is_started_with_its_peers_data_directory_and_settings() {
+    let cluster = FakeCluster::new(3).await;
+    let strata = cluster
+        .strata(&[("sync", "never"), ("reads", "local")])
+        .await;
     let process = strata.start(&NodeId::new("n2")).await.unwrap();
     assert_eq!(strata.processes().get(&NodeId::new("n2")), Some(process));
-    assert!(stage.fakes[1].dir.join("data").is_dir());
-    let program = stage.fakes[1].programs.lock().pop().unwrap();
-    let data = stage.fakes[1].dir.join("data").display().to_string();
+    assert!(cluster.fakes[1].dir.join("data").is_dir());
+    let program = cluster.fakes[1].programs.lock().pop().unwrap();
+    let data = cluster.fakes[1].dir.join("data").display().to_string();
     assert_eq!(
         program.args.join(" ").replace(&data, "DATA"),
         "serve --id 2 --data DATA --client-listen 10.0.0.2:7000 --peer-listen 10.0.0.2:7001 \
@@ -260,7 +262,7 @@ async fn a_server_is_started_with_its_peers_its_folder_and_the_settings() {
          --sync never --disk direct --reads local --ack quorum --heartbeat 50ms \
          --election-timeout 300ms --transfer-mode delta"
     );
-    assert_eq!(program.log, stage.fakes[1].dir.join("strata.log"));
+    assert_eq!(program.log, cluster.fakes[1].dir.join("strata.log"));
     let again = strata.start(&NodeId::new("n2")).await.unwrap_err();
     assert_eq!(
         again.to_string(),
@@ -269,12 +271,12 @@ async fn a_server_is_started_with_its_peers_its_folder_and_the_settings() {
 }
 
 #[tokio::test]
-async fn a_server_that_ends_at_its_start_is_reported_with_its_last_words() {
-    let stage = Stage::set(1).await;
-    let strata = stage.strata(&[]).await;
-    *stage.fakes[0].dies.lock() = Some("one\ntwo\nthree\nfour\nfive\nno disk\n");
+async fn a_server_that_exits_at_startup_is_reported_with_the_end_of_its_log() {
+    let cluster = FakeCluster::new(1).await;
+    let strata = cluster.strata(&[]).await;
+    *cluster.fakes[0].dies.lock() = Some("one\ntwo\nthree\nfour\nfive\nno disk\n");
     let error = strata.start(&NodeId::new("n1")).await.unwrap_err();
-    let log = stage.fakes[0].dir.join("strata.log");
+    let log = cluster.fakes[0].dir.join("strata.log");
     assert_eq!(
         error.to_string(),
         format!(
@@ -287,22 +289,22 @@ async fn a_server_that_ends_at_its_start_is_reported_with_its_last_words() {
 
 #[tokio::test]
 async fn a_cluster_is_ready_when_all_follow_a_leader_that_has_committed() {
-    let stage = Stage::set(3).await;
-    let strata = stage.strata(&[]).await;
+    let cluster = FakeCluster::new(3).await;
+    let strata = cluster.strata(&[]).await;
     for (i, role) in [(1, "follower"), (2, "leader"), (3, "follower")] {
         strata.start(&NodeId::new(format!("n{i}"))).await.unwrap();
-        stage.says(i, role, Some("n2"), 1);
+        cluster.set_status(i, role, Some("n2"), 1);
     }
     strata.ready(Duration::from_secs(5)).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_not_ready_in_time_names_the_node_and_what_it_said() {
-    let stage = Stage::set(2).await;
-    let strata = stage.strata(&[]).await;
+async fn a_readiness_timeout_names_the_node_and_its_status() {
+    let cluster = FakeCluster::new(2).await;
+    let strata = cluster.strata(&[]).await;
     for i in [1, 2] {
         strata.start(&NodeId::new(format!("n{i}"))).await.unwrap();
-        stage.says(i, "follower", Some("n1"), 0);
+        cluster.set_status(i, "follower", Some("n1"), 0);
     }
     let limit = Duration::from_millis(120);
     let why = async || strata.ready(limit).await.unwrap_err().to_string();
@@ -311,17 +313,17 @@ async fn a_cluster_that_is_not_ready_in_time_names_the_node_and_what_it_said() {
         why().await,
         format!("{late}all servers follow n1, but its role is follower")
     );
-    stage.says(1, "leader", Some("n1"), 0);
+    cluster.set_status(1, "leader", Some("n1"), 0);
     assert_eq!(
         why().await,
         format!("{late}n1 is the leader but has committed nothing")
     );
-    stage.says(2, "pre-candidate", None, 0);
+    cluster.set_status(2, "pre-candidate", None, 0);
     assert_eq!(
         why().await,
         format!("{late}n2 is a candidate and has no leader")
     );
-    *stage.fakes[1].status.lock() = None;
+    *cluster.fakes[1].status.lock() = None;
     assert_eq!(
         why().await,
         format!("{late}n2: connection closed before message completed")
@@ -330,11 +332,11 @@ async fn a_cluster_that_is_not_ready_in_time_names_the_node_and_what_it_said() {
 
 #[tokio::test]
 async fn a_status_is_translated_and_a_dead_server_is_reported_instead() {
-    let stage = Stage::set(1).await;
-    let strata = stage.strata(&[]).await;
+    let cluster = FakeCluster::new(1).await;
+    let strata = cluster.strata(&[]).await;
     let (n1, limit) = (NodeId::new("n1"), Duration::from_secs(1));
     strata.start(&n1).await.unwrap();
-    stage.says(1, "pre-candidate", Some("n1"), 7);
+    cluster.set_status(1, "pre-candidate", Some("n1"), 7);
     let status = strata.status(&n1, limit).await.unwrap();
     assert_eq!(
         (status.role.as_str(), status.commit),
@@ -342,8 +344,8 @@ async fn a_status_is_translated_and_a_dead_server_is_reported_instead() {
     );
     assert_eq!(status.leader.as_deref(), Some("n1"));
 
-    *stage.fakes[0].status.lock() = None;
-    *stage.fakes[0].state.lock() = ProcessState::Gone;
+    *cluster.fakes[0].status.lock() = None;
+    *cluster.fakes[0].state.lock() = ProcessState::Gone;
     let error = strata.status(&n1, limit).await.unwrap_err().to_string();
     assert!(
         error.starts_with("n1: the strata server (process 77) has exited; its log "),
@@ -352,12 +354,12 @@ async fn a_status_is_translated_and_a_dead_server_is_reported_instead() {
 }
 
 #[tokio::test]
-async fn a_stopped_server_can_be_wiped_and_a_running_one_can_t() {
-    let stage = Stage::set(1).await;
-    let strata = stage.strata(&[]).await;
+async fn only_a_stopped_server_can_be_wiped() {
+    let cluster = FakeCluster::new(1).await;
+    let strata = cluster.strata(&[]).await;
     let n1 = NodeId::new("n1");
     strata.start(&n1).await.unwrap();
-    let file = stage.fakes[0].dir.join("data/log");
+    let file = cluster.fakes[0].dir.join("data/log");
     fs::write(&file, "entry").unwrap();
     let error = strata.wipe(&n1).await.unwrap_err().to_string();
     assert_eq!(
@@ -365,18 +367,18 @@ async fn a_stopped_server_can_be_wiped_and_a_running_one_can_t() {
         "n1: the data of a running strata server cannot be removed"
     );
     strata.processes().stop(&n1).await.unwrap();
-    assert_eq!(*stage.fakes[0].signals.lock(), [Signal::Terminate]);
+    assert_eq!(*cluster.fakes[0].signals.lock(), [Signal::Terminate]);
     assert_eq!(strata.processes().get(&n1), None);
     strata.wipe(&n1).await.unwrap();
-    assert!(!file.exists() && stage.fakes[0].dir.join("data").is_dir());
-    let log = stage.fakes[0].dir.join("strata.log");
+    assert!(!file.exists() && cluster.fakes[0].dir.join("data").is_dir());
+    let log = cluster.fakes[0].dir.join("strata.log");
     assert!(!log.exists() || log.is_file(), "nothing else is touched");
 }
 
 #[tokio::test]
 async fn only_the_power_loss_disk_makes_a_kill_lose_data() {
-    let stage = Stage::set(1).await;
-    assert!(!stage.strata(&[]).await.guarantees().kill_loses_unsynced);
-    let strata = stage.strata(&[("disk", "power-loss")]).await;
+    let cluster = FakeCluster::new(1).await;
+    assert!(!cluster.strata(&[]).await.guarantees().kill_loses_unsynced);
+    let strata = cluster.strata(&[("disk", "power-loss")]).await;
     assert!(strata.guarantees().kill_loses_unsynced);
 }

@@ -54,42 +54,42 @@ impl Exchange {
     }
 
     /// Consumes the result of a request, and returns the next step.
-    pub fn answered(&mut self, answer: Result<Answer, Failure>) -> Turn {
-        let place = match &self.op {
+    pub fn answered(&mut self, response: Result<Answer, Failure>) -> Turn {
+        let storage_key = match &self.op {
             Op::Dequeue { key } => queue(key),
             Op::Pop { key } => stack(key),
             op => {
                 // A malformed success response means that the operation took effect, but its result is unknown.
-                let given = |answer| understood(op, answer).map_err(Failure::Indefinite);
-                return Turn::End(outcome(op, answer.and_then(given)));
+                let result = |response| decode_response(op, response).map_err(Failure::Indefinite);
+                return Turn::End(outcome(op, response.and_then(result)));
             }
         };
-        match (self.taking.take(), answer) {
-            (None, Ok(answer)) => self.looked(place, answer),
+        match (self.taking.take(), response) {
+            (None, Ok(response)) => self.after_read(storage_key, response),
             // The read had no effect, so the failure is definite.
             (None, Err(failure)) => Turn::End(Outcome::Fail(failure.reason())),
             // Another client won the race, so read again.
             (Some(_), Err(Failure::Definite(reason))) if reason.code() == "cas-mismatch" => {
-                Turn::Ask(look(place))
+                Turn::Ask(get(storage_key))
             }
-            (Some(value), answer) => {
-                Turn::End(outcome(&self.op, answer.map(|_| Ret::Value(value))))
+            (Some(value), response) => {
+                Turn::End(outcome(&self.op, response.map(|_| Ret::Value(value))))
             }
         }
     }
 
     /// Continues after reading a queue or stack: finishes if it is empty, and otherwise tries to remove a value.
-    fn looked(&mut self, key: String, answer: Answer) -> Turn {
-        let Some(whole) = answer.value.filter(|whole| !whole.is_empty()) else {
+    fn after_read(&mut self, key: String, response: Answer) -> Turn {
+        let Some(contents) = response.value.filter(|contents| !contents.is_empty()) else {
             return Turn::End(Outcome::Ok(Ret::Value(Value::Nil)));
         };
-        let Some((value, rest)) = split(&self.op, &whole) else {
-            return Turn::End(Outcome::Fail(bad_answer("no values", &whole)));
+        let Some((value, rest)) = split(&self.op, &contents) else {
+            return Turn::End(Outcome::Fail(bad_response("no values", &contents)));
         };
         self.taking = Some(value);
         Turn::Ask(KvOp::Cas {
             key,
-            from: Some(whole),
+            from: Some(contents),
             to: rest,
         })
     }
@@ -100,7 +100,7 @@ pub fn supports(op: &Op) -> bool {
     Exchange::begin(op).is_some()
 }
 
-fn look(key: String) -> KvOp {
+fn get(key: String) -> KvOp {
     KvOp::Get { key }
 }
 
@@ -167,7 +167,7 @@ fn is_plain(suffix: &str) -> bool {
 
 fn request(op: &Op) -> Option<KvOp> {
     Some(match op {
-        Op::Read { key } => look(register(key)),
+        Op::Read { key } => get(register(key)),
         Op::Write { key, value } => put(register(key), text(value)),
         Op::Cas { key, from, to } => match text(to) {
             Some(to) => KvOp::Cas {
@@ -195,7 +195,7 @@ fn request(op: &Op) -> Option<KvOp> {
             to: Some(format!("set/{key}0")),
             limit: MAX_SCAN,
         }),
-        Op::List { key } | Op::Poll { key, .. } => look(list(key)),
+        Op::List { key } | Op::Poll { key, .. } => get(list(key)),
         Op::Send { key, value } => {
             unconditional([append(key, *value), Step::Get { key: list(key) }])?
         }
@@ -219,8 +219,8 @@ fn request(op: &Op) -> Option<KvOp> {
             key: stack(key),
             value: line(value)?,
         },
-        Op::Dequeue { key } => look(queue(key)),
-        Op::Pop { key } => look(stack(key)),
+        Op::Dequeue { key } => get(queue(key)),
+        Op::Pop { key } => get(stack(key)),
         Op::Acquire { key, owner } => KvOp::Txn(acquire(key, owner)),
         Op::Release { key, owner } => KvOp::Txn(release(key, owner)),
         Op::Publish { .. } | Op::Watch { .. } => return None,
@@ -347,47 +347,50 @@ fn line(value: &Value) -> Option<String> {
 }
 
 /// Splits the contents of a queue or stack into the value to remove and the rest.
-fn split(op: &Op, whole: &str) -> Option<(Value, String)> {
+fn split(op: &Op, contents: &str) -> Option<(Value, String)> {
     let (taken, rest) = match op {
         Op::Pop { .. } => {
-            let at = whole.strip_suffix('\n')?.rfind('\n').map_or(0, |at| at + 1);
-            (&whole[at..], &whole[..at])
+            let at = contents
+                .strip_suffix('\n')?
+                .rfind('\n')
+                .map_or(0, |at| at + 1);
+            (&contents[at..], &contents[..at])
         }
-        _ => whole.split_at(whole.find('\n')? + 1),
+        _ => contents.split_at(contents.find('\n')? + 1),
     };
     Some((serde_json::from_str(taken).ok()?, rest.to_owned()))
 }
 
-fn understood(op: &Op, answer: Answer) -> Result<Ret, Reason> {
+fn decode_response(op: &Op, response: Answer) -> Result<Ret, Reason> {
     Ok(match op {
-        Op::Read { key } => Ret::Value(seen(key, answer.value)),
+        Op::Read { key } => Ret::Value(seen(key, response.value)),
         Op::List { key } if store::shape(key) == Shape::Set => {
-            if answer.next.is_some() {
+            if response.next.is_some() {
                 let why = format!("too-many: a set of more than {MAX_SCAN} elements");
                 return Err(Reason::new(why));
             }
-            let entries = answer.entries.unwrap_or_default();
+            let entries = response.entries.unwrap_or_default();
             let elements = entries.iter().map(|entry| {
-                element_from(&entry.key).ok_or_else(|| bad_answer("no element", &entry.key))
+                element_from(&entry.key).ok_or_else(|| bad_response("no element", &entry.key))
             });
             Ret::List(elements.collect::<Result<_, _>>()?)
         }
-        Op::List { .. } => Ret::List(numbers(answer.value)?),
-        Op::Poll { from, .. } => Ret::polled(&numbers(answer.value)?, *from),
+        Op::List { .. } => Ret::List(numbers(response.value)?),
+        Op::Poll { from, .. } => Ret::polled(&numbers(response.value)?, *from),
         Op::Send { .. } => {
-            let log = numbers(given(answer, 2)?.pop().flatten())?;
+            let log = numbers(given(response, 2)?.pop().flatten())?;
             Ret::Value(Value::Int(log.len() as i64 - 1))
         }
-        Op::Generate { .. } => match value(answer.value) {
+        Op::Generate { .. } => match value(response.value) {
             Value::Int(id) => Ret::Value(Value::Int(id)),
-            other => return Err(bad_answer("no id", &other.to_string())),
+            other => return Err(bad_response("no id", &other.to_string())),
         },
         Op::Acquire { .. } => {
-            let mut steps = answer.steps.unwrap_or_default().into_iter();
+            let mut steps = response.steps.unwrap_or_default().into_iter();
             Ret::Value(value(steps.next().flatten()))
         }
         Op::ReadAll { keys } => {
-            let values = given(answer, keys.len())?;
+            let values = given(response, keys.len())?;
             let read = keys.iter().zip(values);
             Ret::Map(
                 read.map(|(key, text)| (key.clone(), seen(key, text)))
@@ -395,10 +398,10 @@ fn understood(op: &Op, answer: Answer) -> Result<Ret, Reason> {
             )
         }
         Op::Txn { ops } => {
-            let given = given(answer, ops.len())?;
+            let result = given(response, ops.len())?;
             let seen: Result<Arc<[Seen]>, Reason> = ops
                 .iter()
-                .zip(given)
+                .zip(result)
                 .map(|(op, text)| {
                     Ok(match op {
                         Mop::Read { key } if store::shape(key) == Shape::List => {
@@ -426,20 +429,20 @@ fn numbers(text: Option<String>) -> Result<Vec<i64>, Reason> {
     let text = text.unwrap_or_default();
     let numbers: Result<_, std::num::ParseIntError> =
         text.split_whitespace().map(str::parse).collect();
-    numbers.map_err(|_| bad_answer("not a list", &text))
+    numbers.map_err(|_| bad_response("not a list", &text))
 }
 
-fn given(answer: Answer, count: usize) -> Result<Vec<Option<String>>, Reason> {
-    let steps = answer.steps.unwrap_or_default();
+fn given(response: Answer, count: usize) -> Result<Vec<Option<String>>, Reason> {
+    let steps = response.steps.unwrap_or_default();
     if steps.len() == count {
         Ok(steps)
     } else {
         let what = format!("{} of {count}", steps.len());
-        Err(bad_answer("not all steps", &what))
+        Err(bad_response("not all steps", &what))
     }
 }
 
-fn bad_answer(what: &str, text: &str) -> Reason {
+fn bad_response(what: &str, text: &str) -> Reason {
     Reason::new(format!("bad-answer: {what}: {text:?}"))
 }
 

@@ -7,13 +7,13 @@ use strata::machine::{Applied, Command, Machine};
 #[derive(Default)]
 struct Server {
     machine: Machine,
-    asked: Vec<String>,
+    requests: Vec<String>,
 }
 
 impl Server {
-    fn ask(&mut self, op: KvOp) -> Result<Answer, Failure> {
+    fn send(&mut self, op: KvOp) -> Result<Answer, Failure> {
         limits::check(&op).unwrap();
-        self.asked.push(serde_json::to_string(&op).unwrap());
+        self.requests.push(serde_json::to_string(&op).unwrap());
         // Round-trip the request through its wire format.
         let sent = serde_json::json!(&op).to_string();
         let op = serde_json::from_str::<Request>(&sent).unwrap().op;
@@ -48,8 +48,8 @@ impl Server {
                 value: Some(sum.to_string()),
                 ..Answer::default()
             }),
-            Applied::Steps { given, .. } => Ok(Answer {
-                steps: Some(given),
+            Applied::Steps { given: result, .. } => Ok(Answer {
+                steps: Some(result),
                 ..Answer::default()
             }),
             Applied::Mismatch { .. } => refused("cas-mismatch"),
@@ -62,8 +62,8 @@ impl Server {
     fn perform(&mut self, op: &Op) -> Outcome {
         let (mut exchange, mut request) = Exchange::begin(op).unwrap();
         loop {
-            let answer = self.ask(request);
-            match exchange.answered(answer) {
+            let response = self.send(request);
+            match exchange.answered(response) {
                 Turn::Ask(next) => request = next,
                 Turn::End(outcome) => return outcome,
             }
@@ -204,7 +204,7 @@ fn everything() -> Vec<Op> {
 }
 
 #[test]
-fn strata_gives_what_the_reference_store_gives() {
+fn strata_returns_the_same_results_as_the_reference_store() {
     let mut server = Server::default();
     let mut store = Store::default();
     for op in everything() {
@@ -266,7 +266,7 @@ fn operations_become_requests_and_objects_of_different_kinds_stay_apart() {
         assert!(matches!(server.perform(&op), Outcome::Ok(_)), "{op:?}");
     }
     assert_eq!(
-        server.asked.join("\n"),
+        server.requests.join("\n"),
         r#"{"op":"get","key":"register/7"}
 {"op":"get","key":"list/7"}
 {"op":"put","key":"register/7","value":"'7"}
@@ -286,9 +286,11 @@ fn operations_become_requests_and_objects_of_different_kinds_stay_apart() {
 #[test]
 fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
     let lost = || Err(Failure::Indefinite(Reason::new("timeout")));
-    let after = |op: &Op, answers: Vec<Result<Answer, Failure>>| {
+    let after = |op: &Op, responses: Vec<Result<Answer, Failure>>| {
         let (mut exchange, _) = Exchange::begin(op).unwrap();
-        let turns = answers.into_iter().map(|answer| exchange.answered(answer));
+        let turns = responses
+            .into_iter()
+            .map(|response| exchange.answered(response));
         turns.last().unwrap()
     };
     let dequeue = Op::Dequeue { key: key(1) };
@@ -321,14 +323,14 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
 }
 
 #[test]
-fn answers_that_make_no_sense_are_no_answers() {
+fn malformed_responses_are_rejected() {
     let answered = |op: Op, value: &str| {
         let (mut exchange, _) = Exchange::begin(&op).unwrap();
-        let answer = Answer {
+        let response = Answer {
             value: Some(value.into()),
             ..Answer::default()
         };
-        match exchange.answered(Ok(answer)) {
+        match exchange.answered(Ok(response)) {
             Turn::End(Outcome::Ok(ret)) => format!("ok {ret:?}"),
             Turn::End(Outcome::Fail(reason)) => format!("fail {reason}"),
             Turn::End(Outcome::Info(reason)) => format!("info {reason}"),
@@ -359,7 +361,7 @@ fn answers_that_make_no_sense_are_no_answers() {
 }
 
 #[test]
-fn what_strata_can_not_serve_is_not_begun() {
+fn unsupported_operations_are_not_started() {
     let concat = |suffix: &str| Op::Concat {
         key: key(1),
         suffix: suffix.into(),

@@ -49,21 +49,21 @@ const ARCHIVE: &str = "--archive";
 pub(super) const OWN_ARCHIVE: &str = "folder";
 
 /// Upper bound for checkpoint intervals, far beyond the size of any log.
-const MOST: u64 = 1_000_000_000_000;
+const MAX_INTERVAL: u64 = 1_000_000_000_000;
 
 pub(super) const INTERVALS: [IntervalSetting; 3] = [
     IntervalSetting {
         key: "checkpoint.every",
         unit: Unit::Entries,
         from: 1,
-        to: MOST,
+        to: MAX_INTERVAL,
         never: Some("0"),
     },
     IntervalSetting {
         key: "checkpoint.bytes",
         unit: Unit::Bytes,
         from: 4_096,
-        to: MOST,
+        to: MAX_INTERVAL,
         never: None,
     },
     IntervalSetting {
@@ -300,7 +300,7 @@ pub fn docs() -> Vec<SettingDoc> {
 
 /// Returns whether a server with existing data can be restarted with a different value of this setting. The disk mode,
 /// the planted bug, the shard count and the archive location are fixed.
-pub(super) fn outlives_restart(key: &str) -> bool {
+pub(super) fn can_change_on_restart(key: &str) -> bool {
     let known = SETTINGS.iter().any(|setting| setting.key == key);
     known && !["disk", "bug", "shards", "archive"].contains(&key)
 }
@@ -431,7 +431,7 @@ impl Form {
     fn accepts(&self, value: &str) -> bool {
         match self {
             Form::Shards => value.parse().is_ok_and(|n| (1..=MAX_SHARDS).contains(&n)),
-            Form::Count(least) => value.parse::<u64>().is_ok_and(|n| n >= *least),
+            Form::Count(min) => value.parse::<u64>().is_ok_and(|n| n >= *min),
             Form::Size | Form::Rate => bytes(value).is_some_and(|bytes| bytes > 0),
             Form::Duration => units::duration(value).is_some_and(|time| !time.is_zero()),
             Form::Choice(choices) => choices.split(" | ").any(|choice| choice == value),
@@ -442,7 +442,7 @@ impl Form {
             Form::Retention => match value.split_once('=') {
                 None => value == "discard",
                 Some(("trailing", entries)) => Form::Count(0).accepts(entries),
-                Some(("keep-for-followers", most)) => Form::Size.accepts(most),
+                Some(("keep-for-followers", max)) => Form::Size.accepts(max),
                 Some(_) => false,
             },
             Form::Archive => value == OWN_ARCHIVE || value.contains("://"),
@@ -484,14 +484,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_changed_later_leaves_the_rest_as_it_is() {
+    fn changing_one_setting_keeps_the_others() {
         let changed = BTreeMap::from([("checkpoint.every".to_owned(), "7".to_owned())]);
         let chosen = parse(&[("sync", "never"), ("checkpoint.every", "0")]).unwrap();
         let arguments = chosen.with(&changed).unwrap().arguments().join(" ");
         assert!(arguments.starts_with("--checkpoint-entries 7 "));
         assert!(arguments.contains("--sync never "), "{arguments}");
-        assert!(outlives_restart("checkpoint.every") && !outlives_restart("disk"));
-        assert!(!outlives_restart("shards") && !outlives_restart("archive"));
+        assert!(can_change_on_restart("checkpoint.every") && !can_change_on_restart("disk"));
+        assert!(!can_change_on_restart("shards") && !can_change_on_restart("archive"));
     }
 
     #[test]
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_settings_promise_is_told_in_the_terms_of_all_systems() {
+    fn settings_map_to_system_independent_guarantees() {
         let promised = |pairs: &[(&str, &str)]| {
             let Guarantees {
                 interval,

@@ -23,7 +23,7 @@ pub(super) struct Shards {
 }
 
 /// Maximum number of archived snapshots to track per shard.
-const REMEMBERED: usize = 256;
+const MAX_TRACKED_SNAPSHOTS: usize = 256;
 
 impl Shards {
     pub fn new(count: usize) -> Self {
@@ -39,7 +39,7 @@ impl Shards {
         let mut archived = self.archived.lock();
         if let Some(known) = archived.get_mut(shard).filter(|_| snapshot > 0) {
             known.insert(snapshot);
-            if known.len() > REMEMBERED {
+            if known.len() > MAX_TRACKED_SNAPSHOTS {
                 known.pop_first();
             }
         }
@@ -66,7 +66,7 @@ impl Shards {
     }
 
     /// Prefixes the keys of a request with the shard of its operation.
-    pub fn place(&self, op: &Op, kv: &mut KvOp) {
+    pub fn assign(&self, op: &Op, kv: &mut KvOp) {
         if self.count < 2 {
             return;
         }
@@ -74,7 +74,7 @@ impl Shards {
         if let Op::Transfer { from, to, amount } = op
             && !is_used_with_others(from)
         {
-            let account = |key: &Key| format!("{}{}", begin(self.shard_of(key)), register(key));
+            let account = |key: &Key| format!("{}{}", prefix(self.shard_of(key)), register(key));
             *kv = KvOp::Transfer {
                 from: account(from),
                 to: account(to),
@@ -93,7 +93,7 @@ impl Shards {
         if key.is_some_and(is_used_with_others) {
             self.in_use.store(shard, Ordering::Relaxed);
         }
-        put_before(&begin(shard), kv);
+        prefix_keys(&prefix(shard), kv);
     }
 
     fn shard_of(&self, key: &Key) -> usize {
@@ -106,19 +106,19 @@ impl Shards {
     }
 }
 
-fn begin(shard: usize) -> String {
+fn prefix(shard: usize) -> String {
     format!("{shard:03}/")
 }
 
 /// Returns the shard boundaries in the format of `--shard-bounds`.
 pub(super) fn bounds(count: usize) -> String {
-    let bounds: Vec<String> = (1..count).map(begin).collect();
+    let bounds: Vec<String> = (1..count).map(prefix).collect();
     bounds.join(",")
 }
 
 /// Adds a prefix to all keys of a request.
-fn put_before(begin: &str, kv: &mut KvOp) {
-    let put = |key: &mut String| key.insert_str(0, begin);
+fn prefix_keys(prefix: &str, kv: &mut KvOp) {
+    let put = |key: &mut String| key.insert_str(0, prefix);
     match kv {
         KvOp::Get { key }
         | KvOp::Put { key, .. }
@@ -146,7 +146,7 @@ fn put_before(begin: &str, kv: &mut KvOp) {
                 put(key);
             }
         }
-        // The accounts of a transfer are prefixed individually, in `Shards::place`.
+        // The accounts of a transfer are prefixed individually, in `Shards::assign`.
         KvOp::Transfer { .. } | KvOp::Register | KvOp::Channel(_) => {}
     }
 }
@@ -162,7 +162,7 @@ mod tests {
         let bounds = bounds(shards.count);
         let layout = Layout::with_bounds(bounds.split(',').map(Into::into).collect()).unwrap();
         let (_, mut kv) = Exchange::begin(op).unwrap();
-        shards.place(op, &mut kv);
+        shards.assign(op, &mut kv);
         match layout.place(&kv) {
             Place::One(ShardId(shard)) => shard,
             other => panic!("{kv:?}: {other:?}"),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn single_objects_are_spread_and_what_is_used_together_is_in_one_shard() {
+    fn independent_objects_are_spread_and_transactional_keys_share_a_shard() {
         let shards = Shards::new(4);
         let read = |key: i64| Op::Read { key: Key::Int(key) };
         let found = [0, 1, 2, 3, 4, 13].map(|key| shard(&shards, &read(key)));
@@ -189,14 +189,14 @@ mod tests {
         let found = [transfer, all, Op::Read { key: account(5) }].map(|op| shard(&shards, &op));
         assert_eq!(found, [1, 1, 1]);
         assert_eq!(shards.in_use(), 1);
-        let (_, asked) = Exchange::begin(&read(1)).unwrap();
-        let mut placed = asked.clone();
-        Shards::new(1).place(&read(1), &mut placed);
-        assert_eq!(placed, asked);
+        let (_, original) = Exchange::begin(&read(1)).unwrap();
+        let mut placed = original.clone();
+        Shards::new(1).assign(&read(1), &mut placed);
+        assert_eq!(placed, original);
     }
 
     #[test]
-    fn an_amount_goes_from_one_shard_to_another() {
+    fn a_transfer_can_cross_shards() {
         let shards = Shards::new(4);
         let account = |number: i64| Key::Int(78 * BLOCK + number);
         let transfer = Op::Transfer {
@@ -205,7 +205,7 @@ mod tests {
             amount: 3,
         };
         let (_, mut kv) = Exchange::begin(&transfer).unwrap();
-        shards.place(&transfer, &mut kv);
+        shards.assign(&transfer, &mut kv);
         let KvOp::Transfer { from, to, .. } = kv else {
             panic!("{kv:?}");
         };

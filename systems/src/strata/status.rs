@@ -10,25 +10,25 @@ use strata::api::Status;
 use testbed::NodeId;
 
 /// Timeout of one `/status` request while waiting for a cluster.
-const STATUS_LIMIT: Duration = Duration::from_millis(500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A server's status for each of its shards, or the reason why the request failed.
-type Shown = std::result::Result<Vec<ServerStatus>, String>;
+type ShardStatuses = std::result::Result<Vec<ServerStatus>, String>;
 
 impl Strata {
-    pub(super) async fn survey(&self) -> Result<Vec<(NodeId, Shown)>> {
+    pub(super) async fn poll_all(&self) -> Result<Vec<(NodeId, ShardStatuses)>> {
         let env = self.env()?;
         let asking = env.nodes().iter().map(|node| async {
             Ok((
                 node.id().clone(),
-                self.shown(node.id(), STATUS_LIMIT).await?,
+                self.statuses(node.id(), STATUS_TIMEOUT).await?,
             ))
         });
         join_all(asking).await.into_iter().collect()
     }
 
     /// Fetches the status of a node's server. The outer result is an error only if the node does not exist.
-    async fn shown(&self, id: &NodeId, limit: Duration) -> Result<Shown> {
+    async fn statuses(&self, id: &NodeId, limit: Duration) -> Result<ShardStatuses> {
         let (url, env) = (self.url(id, "/status")?, self.env()?);
         let nodes = (1..).zip(env.nodes());
         let names = BTreeMap::from_iter(nodes.map(|(i, node)| (format!("n{i}"), node.id())));
@@ -47,11 +47,11 @@ async fn fetch(
     url: &str,
     limit: Duration,
 ) -> std::result::Result<Vec<Status>, String> {
-    let answer = async {
+    let request = async {
         let response = http.get(url).timeout(limit).send().await?;
         response.error_for_status()?.bytes().await
     };
-    let body = answer.await.map_err(|error| {
+    let body = request.await.map_err(|error| {
         if error.is_timeout() {
             format!("no response within {limit:?}")
         } else {
@@ -67,19 +67,22 @@ async fn fetch(
     })
 }
 
-pub(super) fn of_shard(shown: &Shown, shard: usize) -> std::result::Result<&ServerStatus, String> {
-    let status = shown.as_ref()?.get(shard);
+pub(super) fn shard_status(
+    statuses: &ShardStatuses,
+    shard: usize,
+) -> std::result::Result<&ServerStatus, String> {
+    let status = statuses.as_ref()?.get(shard);
     status.ok_or_else(|| format!("its status lacks shard {shard}"))
 }
 
 #[async_trait]
 impl Monitor for Strata {
     async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        let shown = self.shown(id, limit).await?;
-        if let Err(error) = &shown {
+        let statuses = self.statuses(id, limit).await?;
+        if let Err(error) = &statuses {
             return Err(self.processes.no_status(id, error).await);
         }
-        let status = of_shard(&shown, self.shards.in_use());
+        let status = shard_status(&statuses, self.shards.in_use());
         let mut status = status.map_err(Error::Failed)?.clone();
         if self.shards.count > 1 && self.settings.lock().archive().is_some() {
             status.archive_lag_ms = self.shards.archive_lag_ms(strata::server::now_ms());
@@ -92,7 +95,7 @@ impl Monitor for Strata {
     }
 
     async fn check_ready(&self, id: &NodeId, limit: Duration) -> Result<()> {
-        let shards = self.shown(id, limit).await?.map_err(Error::Failed)?;
+        let shards = self.statuses(id, limit).await?.map_err(Error::Failed)?;
         match shards.iter().find(|shard| shard.leader.is_none()) {
             Some(shard) => Err(Error::Failed(format!(
                 "it is a {} and has no leader",
@@ -103,7 +106,7 @@ impl Monitor for Strata {
     }
 
     async fn applied(&self, id: &NodeId, limit: Duration) -> Result<Vec<u64>> {
-        let shards = self.shown(id, limit).await?.map_err(Error::Failed)?;
+        let shards = self.statuses(id, limit).await?.map_err(Error::Failed)?;
         Ok(shards.iter().filter_map(|shard| shard.applied).collect())
     }
 
@@ -169,10 +172,10 @@ fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus 
 
 /// Returns why the cluster is not serving, or `None` if all servers follow the same leader and it has committed an
 /// entry.
-pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option<String> {
+pub(super) fn why_not_ready(responses: &[(NodeId, ShardStatuses)], shard: usize) -> Option<String> {
     let mut leader: Option<(&NodeId, &str)> = None;
-    for (node, answer) in answers {
-        let status = match of_shard(answer, shard) {
+    for (node, response) in responses {
+        let status = match shard_status(response, shard) {
             Ok(status) => status,
             Err(error) => return Some(format!("{node}: {error}")),
         };
@@ -187,10 +190,10 @@ pub(super) fn why_not_ready(answers: &[(NodeId, Shown)], shard: usize) -> Option
         }
     }
     let (_, leader) = leader?;
-    let status = answers
+    let status = responses
         .iter()
         .find(|(node, _)| node.as_str() == leader)
-        .and_then(|(_, answer)| of_shard(answer, shard).ok());
+        .and_then(|(_, response)| shard_status(response, shard).ok());
     match status {
         Some(status) if status.role != "leader" => Some(format!(
             "all servers follow {leader}, but its role is {}",

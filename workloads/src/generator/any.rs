@@ -7,15 +7,15 @@ use checker::Event;
 /// Polls its generators in turn and takes the first operation offered. Polling starts after the generator that produced
 /// the last operation, so none starves. It is done when all of them are.
 pub struct Any {
-    parts: Vec<Boxed>,
+    generators: Vec<Boxed>,
     owners: Owners<usize>,
     first: usize,
 }
 
 impl Any {
-    pub fn new(parts: impl IntoIterator<Item = Boxed>) -> Self {
+    pub fn new(generators: impl IntoIterator<Item = Boxed>) -> Self {
         Self {
-            parts: parts.into_iter().collect(),
+            generators: generators.into_iter().collect(),
             owners: Owners::default(),
             first: 0,
         }
@@ -24,11 +24,11 @@ impl Any {
 
 impl Generator for Any {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
-        let count = self.parts.len();
+        let count = self.generators.len();
         let mut pending = None;
         for offset in 0..count {
             let at = (self.first + offset) % count;
-            match self.parts[at].next(ctx) {
+            match self.generators[at].next(ctx) {
                 Next::Op(process, op) => {
                     self.owners.claim(process, at);
                     self.first = at + 1;
@@ -42,8 +42,8 @@ impl Generator for Any {
     }
 
     fn observe(&mut self, event: &Event) {
-        if let Some(at) = self.owners.of(event) {
-            self.parts[at].observe(event);
+        if let Some(at) = self.owners.owner_of(event) {
+            self.generators[at].observe(event);
         }
     }
 }

@@ -2,13 +2,13 @@
 //! it).
 
 use super::{Boxed, Retries, earlier};
-use crate::finale::PAUSE;
+use crate::final_reads::PAUSE;
 use crate::{Context, Generator, Next};
 use checker::{Event, Op, Phase, Ret};
 use std::collections::BTreeSet;
 
 /// A server is skipped after this many failures of one read, because some servers never serve clients.
-const TRIES: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 
 /// Runs the inner generator, then repeats its successful reads on all other servers. If servers return lists of
 /// different lengths, the server with the longest is read once more: a history does not name servers, so only a later
@@ -16,7 +16,7 @@ const TRIES: u32 = 3;
 ///
 /// Threads are assigned to servers round-robin, and each server has at least one.
 pub struct EveryServer {
-    part: Boxed,
+    inner: Boxed,
     threads: u64,
     round: Round,
     reads: Vec<Read>,
@@ -27,7 +27,7 @@ pub struct EveryServer {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Round {
-    Part,
+    Inner,
     Others,
     Longest,
 }
@@ -40,11 +40,11 @@ struct Read {
 }
 
 impl EveryServer {
-    pub fn new(part: Boxed, servers: usize, threads: u64) -> Self {
+    pub fn new(inner: Boxed, servers: usize, threads: u64) -> Self {
         Self {
-            part,
+            inner,
             threads,
-            round: Round::Part,
+            round: Round::Inner,
             reads: Vec::new(),
             due: (0..servers).map(|_| Retries::new([])).collect(),
             given_up: BTreeSet::new(),
@@ -54,21 +54,21 @@ impl EveryServer {
     /// Returns the indexes of the servers that have not completed all of their reads.
     pub fn unheard(&self) -> impl Iterator<Item = usize> {
         (0..self.due.len()).filter(|server| {
-            self.round == Round::Part
+            self.round == Round::Inner
                 || self.given_up.contains(server)
                 || !self.due[*server].is_empty()
         })
     }
 
-    fn begin(&mut self, round: Round, is_asked: fn(&Read, usize) -> bool) {
+    fn begin(&mut self, round: Round, should_read: fn(&Read, usize) -> bool) {
         self.round = round;
         for (server, due) in self.due.iter_mut().enumerate() {
-            let places = (0..self.reads.len()).filter(|at| is_asked(&self.reads[*at], server));
-            *due = Retries::new(places.map(|at| (at, TRIES)));
+            let indexes = (0..self.reads.len()).filter(|at| should_read(&self.reads[*at], server));
+            *due = Retries::new(indexes.map(|at| (at, MAX_ATTEMPTS)));
         }
     }
 
-    fn ask(&mut self, ctx: &Context<'_>) -> Next {
+    fn poll_servers(&mut self, ctx: &Context<'_>) -> Next {
         let servers = self.due.len();
         let mut pending = None;
         for (server, due) in self.due.iter_mut().enumerate() {
@@ -94,11 +94,11 @@ impl Generator for EveryServer {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         loop {
             let next = match self.round {
-                Round::Part => self.part.next(ctx),
-                _ => self.ask(ctx),
+                Round::Inner => self.inner.next(ctx),
+                _ => self.poll_servers(ctx),
             };
             match (next, self.round) {
-                (Next::Done, Round::Part) => {
+                (Next::Done, Round::Inner) => {
                     // Lists reveal lost writes, so read them first in case time runs out.
                     self.reads
                         .sort_by_key(|read| !matches!(read.op, Op::List { .. }));
@@ -119,8 +119,8 @@ impl Generator for EveryServer {
             Phase::Ok(_) => Some(0),
             _ => None,
         };
-        if self.round == Round::Part {
-            self.part.observe(event);
+        if self.round == Round::Inner {
+            self.inner.observe(event);
             if let Some(length) = length.filter(|_| event.op.is_read_only()) {
                 self.reads.push(Read {
                     op: event.op.clone(),
@@ -130,7 +130,7 @@ impl Generator for EveryServer {
             }
             return;
         }
-        match (self.due[server].ended(event), length) {
+        match (self.due[server].completed(event), length) {
             (None, _) => {}
             (Some((at, _)), Some(length)) => {
                 let read = &mut self.reads[at];
@@ -142,7 +142,7 @@ impl Generator for EveryServer {
                 self.given_up.insert(server);
             }
             (Some((at, tries)), None) => {
-                self.due[server].again_first(event, PAUSE, (at, tries - 1))
+                self.due[server].retry_first(event, PAUSE, (at, tries - 1))
             }
         }
     }
@@ -154,11 +154,11 @@ mod tests {
     use checker::{Key, ProcessId, Reason};
 
     #[test]
-    fn all_are_asked_one_that_refuses_is_given_up_and_the_longest_list_is_read_last() {
-        let part = crate::finale::until_ok([Op::List { key: Key::Int(1) }]);
-        let mut reads = EveryServer::new(part, 4, 4);
+    fn all_servers_are_read_a_failing_one_is_skipped_and_the_longest_list_is_reread() {
+        let inner = crate::final_reads::until_ok([Op::List { key: Key::Int(1) }]);
+        let mut reads = EveryServer::new(inner, 4, 4);
         let free = [0, 1, 2, 3].map(ProcessId);
-        let (mut asked, mut time) = (Vec::new(), 0);
+        let (mut invoked, mut time) = (Vec::new(), 0);
         loop {
             match reads.next(&Context {
                 time,
@@ -168,7 +168,7 @@ mod tests {
                 Next::Done => break,
                 Next::Pending { until } => time = until.unwrap(),
                 Next::Op(process, op) => {
-                    asked.push(process.0);
+                    invoked.push(process.0);
                     let phase = match process.0 {
                         1 => Phase::Ok(Ret::List([1, 2].into())),
                         2 => Phase::Fail(Reason::new("replica")),
@@ -184,7 +184,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(asked, [0, 1, 2, 3, 2, 2, 1]);
+        assert_eq!(invoked, [0, 1, 2, 3, 2, 2, 1]);
         assert_eq!(Vec::from_iter(reads.unheard()), [2]);
     }
 }

@@ -7,20 +7,20 @@ use std::time::Duration;
 
 /// Stops the inner generator after a number of operations.
 pub struct Limit {
-    part: Boxed,
+    inner: Boxed,
     left: u64,
 }
 
 /// Stops the inner generator after a duration, measured from its first poll. Operations in flight still complete.
 pub struct TimeLimit {
-    part: Boxed,
+    inner: Boxed,
     limit: u64,
     end: Option<u64>,
 }
 
 impl Limit {
-    pub fn new(count: u64, part: Boxed) -> Self {
-        Self { part, left: count }
+    pub fn new(count: u64, inner: Boxed) -> Self {
+        Self { inner, left: count }
     }
 }
 
@@ -29,7 +29,7 @@ impl Generator for Limit {
         if self.left == 0 {
             return Next::Done;
         }
-        let next = self.part.next(ctx);
+        let next = self.inner.next(ctx);
         if matches!(next, Next::Op(..)) {
             self.left -= 1;
         }
@@ -37,14 +37,14 @@ impl Generator for Limit {
     }
 
     fn observe(&mut self, event: &Event) {
-        self.part.observe(event);
+        self.inner.observe(event);
     }
 }
 
 impl TimeLimit {
-    pub fn new(limit: Duration, part: Boxed) -> Self {
+    pub fn new(limit: Duration, inner: Boxed) -> Self {
         Self {
-            part,
+            inner,
             limit: nanos(limit),
             end: None,
         }
@@ -57,7 +57,7 @@ impl Generator for TimeLimit {
         if ctx.time >= end {
             return Next::Done;
         }
-        match self.part.next(ctx) {
+        match self.inner.next(ctx) {
             Next::Pending { until } => Next::Pending {
                 until: earlier(until, Some(end)),
             },
@@ -66,6 +66,6 @@ impl Generator for TimeLimit {
     }
 
     fn observe(&mut self, event: &Event) {
-        self.part.observe(event);
+        self.inner.observe(event);
     }
 }

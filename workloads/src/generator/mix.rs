@@ -9,18 +9,18 @@ use rand_pcg::Pcg64;
 /// Takes each operation from a generator chosen at random by weight. If that one has nothing to offer, the others are
 /// polled in order. A generator that is done is removed.
 pub struct Mix {
-    parts: Vec<(u32, Option<Boxed>)>,
+    generators: Vec<(u32, Option<Boxed>)>,
     owners: Owners<usize>,
     rng: Pcg64,
 }
 
 impl Mix {
     /// Creates a mix of weighted generators. One with weight 0 is used only when the others have nothing to offer.
-    pub fn new(parts: impl IntoIterator<Item = (u32, Boxed)>, rng: Pcg64) -> Self {
+    pub fn new(generators: impl IntoIterator<Item = (u32, Boxed)>, rng: Pcg64) -> Self {
         Self {
-            parts: parts
+            generators: generators
                 .into_iter()
-                .map(|(weight, part)| (weight, Some(part)))
+                .map(|(weight, inner)| (weight, Some(inner)))
                 .collect(),
             owners: Owners::default(),
             rng,
@@ -28,15 +28,16 @@ impl Mix {
     }
 
     fn choose(&mut self) -> usize {
-        let live =
-            |(weight, part): &(u32, Option<Boxed>)| part.as_ref().map_or(0, |_| u64::from(*weight));
-        let total: u64 = self.parts.iter().map(live).sum();
+        let live = |(weight, inner): &(u32, Option<Boxed>)| {
+            inner.as_ref().map_or(0, |_| u64::from(*weight))
+        };
+        let total: u64 = self.generators.iter().map(live).sum();
         if total == 0 {
             return 0;
         }
         let mut left = self.rng.random_range(0..total);
-        for (at, part) in self.parts.iter().enumerate() {
-            let weight = live(part);
+        for (at, inner) in self.generators.iter().enumerate() {
+            let weight = live(inner);
             if left < weight {
                 return at;
             }
@@ -50,20 +51,24 @@ impl Generator for Mix {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         if ctx.free.is_empty() {
             // Do not draw a random number: the plan must not depend on how often the generator is polled.
-            return if self.parts.iter().any(|(_, part)| part.is_some()) {
+            return if self.generators.iter().any(|(_, inner)| inner.is_some()) {
                 Next::Pending { until: None }
             } else {
                 Next::Done
             };
         }
-        let count = self.parts.len();
+        let count = self.generators.len();
         let chosen = self.choose();
         let mut pending = None;
         for at in std::iter::once(chosen).chain((0..count).filter(|at| *at != chosen)) {
-            let Some(part) = self.parts.get_mut(at).and_then(|(_, part)| part.as_mut()) else {
+            let Some(inner) = self
+                .generators
+                .get_mut(at)
+                .and_then(|(_, inner)| inner.as_mut())
+            else {
                 continue;
             };
-            match part.next(ctx) {
+            match inner.next(ctx) {
                 Next::Op(process, op) => {
                     self.owners.claim(process, at);
                     return Next::Op(process, op);
@@ -71,17 +76,17 @@ impl Generator for Mix {
                 Next::Pending { until } => pending = Some(earlier(pending.flatten(), until)),
                 // Keep the generator until its last operation completes, so that it observes the result.
                 Next::Done if self.owners.0.values().any(|owner| *owner == at) => {}
-                Next::Done => self.parts[at].1 = None,
+                Next::Done => self.generators[at].1 = None,
             }
         }
         pending.map_or(Next::Done, |until| Next::Pending { until })
     }
 
     fn observe(&mut self, event: &Event) {
-        if let Some(at) = self.owners.of(event)
-            && let Some(part) = &mut self.parts[at].1
+        if let Some(at) = self.owners.owner_of(event)
+            && let Some(inner) = &mut self.generators[at].1
         {
-            part.observe(event);
+            inner.observe(event);
         }
     }
 }

@@ -63,12 +63,12 @@ impl Generator for Boxed {
 struct Owners<T>(HashMap<ProcessId, T>);
 
 impl<T: Copy> Owners<T> {
-    fn claim(&mut self, process: ProcessId, part: T) {
-        self.0.insert(process, part);
+    fn claim(&mut self, process: ProcessId, inner: T) {
+        self.0.insert(process, inner);
     }
 
     /// Returns the generator that an event belongs to. A completion removes the record.
-    fn of(&mut self, event: &Event) -> Option<T> {
+    fn owner_of(&mut self, event: &Event) -> Option<T> {
         match event.phase {
             Phase::Invoke => self.0.get(&event.process).copied(),
             _ => self.0.remove(&event.process),

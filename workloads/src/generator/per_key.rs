@@ -23,7 +23,7 @@ pub struct PerKey<K, M> {
 struct Group {
     /// Number of keys that this group has used.
     serial: u64,
-    part: Option<Boxed>,
+    inner: Option<Boxed>,
     /// Whether the keys ran out for this group.
     done: bool,
 }
@@ -50,25 +50,25 @@ where
     }
 
     /// Polls the generator of a group's key, moving on to the next key when it is done.
-    fn ask(&mut self, at: usize, ctx: &Context<'_>) -> Next {
+    fn poll_group(&mut self, at: usize, ctx: &Context<'_>) -> Next {
         let group = &mut self.groups[at];
         loop {
             if group.done {
                 return Next::Done;
             }
-            let part = match &mut group.part {
-                Some(part) => part,
+            let inner = match &mut group.inner {
+                Some(inner) => inner,
                 None => {
                     let Some(key) = self.keys.next() else {
                         group.done = true;
                         continue;
                     };
                     group.serial += 1;
-                    group.part.insert((self.make)(&key))
+                    group.inner.insert((self.make)(&key))
                 }
             };
-            match part.next(ctx) {
-                Next::Done => group.part = None,
+            match inner.next(ctx) {
+                Next::Done => group.inner = None,
                 Next::Op(process, op) => {
                     self.owners.claim(process, (at, group.serial));
                     return Next::Op(process, op);
@@ -92,17 +92,17 @@ where
         let threads_per_key = self.threads_per_key;
         let group_of = |process: ProcessId| (ctx.thread(process) / threads_per_key) as usize;
         let mut until = None;
-        let mut asked = vec![false; count];
+        let mut polled = vec![false; count];
         for index in 0..ctx.free.len() {
             let at = group_of(ctx.free[index]);
-            if asked[at] {
+            if polled[at] {
                 continue;
             }
-            asked[at] = true;
+            polled[at] = true;
             let mut free = std::mem::take(&mut self.free);
             free.clear();
             free.extend(ctx.free.iter().filter(|process| group_of(**process) == at));
-            let next = self.ask(
+            let next = self.poll_group(
                 at,
                 &Context {
                     free: &free,
@@ -124,12 +124,12 @@ where
     }
 
     fn observe(&mut self, event: &Event) {
-        if let Some((at, serial)) = self.owners.of(event) {
+        if let Some((at, serial)) = self.owners.owner_of(event) {
             let group = &mut self.groups[at];
             if group.serial == serial
-                && let Some(part) = &mut group.part
+                && let Some(inner) = &mut group.inner
             {
-                part.observe(event);
+                inner.observe(event);
             }
         }
     }

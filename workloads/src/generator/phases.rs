@@ -9,7 +9,7 @@ use std::time::Duration;
 /// Runs generators in sequence, with a barrier between them: each starts only when all operations of the previous one
 /// have completed.
 pub struct Phases {
-    parts: VecDeque<Boxed>,
+    generators: VecDeque<Boxed>,
     open: Owners<()>,
 }
 
@@ -21,9 +21,9 @@ pub struct Sleep {
 }
 
 impl Phases {
-    pub fn new(parts: impl IntoIterator<Item = Boxed>) -> Self {
+    pub fn new(generators: impl IntoIterator<Item = Boxed>) -> Self {
         Self {
-            parts: parts.into_iter().collect(),
+            generators: generators.into_iter().collect(),
             open: Owners::default(),
         }
     }
@@ -31,14 +31,14 @@ impl Phases {
 
 impl Generator for Phases {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
-        while let Some(part) = self.parts.front_mut() {
-            match part.next(ctx) {
+        while let Some(inner) = self.generators.front_mut() {
+            match inner.next(ctx) {
                 Next::Op(process, op) => {
                     self.open.claim(process, ());
                     return Next::Op(process, op);
                 }
                 Next::Done if self.open.is_empty() => {
-                    self.parts.pop_front();
+                    self.generators.pop_front();
                 }
                 Next::Done => return Next::Pending { until: None },
                 pending => return pending,
@@ -48,10 +48,10 @@ impl Generator for Phases {
     }
 
     fn observe(&mut self, event: &Event) {
-        if self.open.of(event).is_some()
-            && let Some(part) = self.parts.front_mut()
+        if self.open.owner_of(event).is_some()
+            && let Some(inner) = self.generators.front_mut()
         {
-            part.observe(event);
+            inner.observe(event);
         }
     }
 }

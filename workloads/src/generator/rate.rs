@@ -13,7 +13,7 @@ const CATCH_UP: u64 = 100_000_000;
 /// Spreads operations randomly over time at a total rate across all threads. The gaps are uniformly distributed between
 /// zero and twice the mean.
 pub struct Stagger {
-    part: Boxed,
+    inner: Boxed,
     gap_max: u64,
     due: u64,
     rng: Pcg64,
@@ -21,21 +21,21 @@ pub struct Stagger {
 
 /// Leaves a minimum gap between the starts of two operations.
 pub struct Delay {
-    part: Boxed,
+    inner: Boxed,
     gap: u64,
     due: u64,
 }
 
 impl Stagger {
     /// Creates the rate limiter. A rate of 0 means unlimited.
-    pub fn new(ops_per_second: f64, part: Boxed, rng: Pcg64) -> Self {
+    pub fn new(ops_per_second: f64, inner: Boxed, rng: Pcg64) -> Self {
         let gap_max = if ops_per_second > 0.0 {
             (2e9 / ops_per_second) as u64
         } else {
             0
         };
         Self {
-            part,
+            inner,
             gap_max,
             due: 0,
             rng,
@@ -50,7 +50,7 @@ impl Generator for Stagger {
                 until: Some(self.due),
             };
         }
-        let next = self.part.next(ctx);
+        let next = self.inner.next(ctx);
         if matches!(next, Next::Op(..)) && self.gap_max > 0 {
             let gap = self.rng.random_range(0..=self.gap_max);
             // Count from the scheduled time rather than from now, or every late poll would lower the rate.
@@ -60,14 +60,14 @@ impl Generator for Stagger {
     }
 
     fn observe(&mut self, event: &Event) {
-        self.part.observe(event);
+        self.inner.observe(event);
     }
 }
 
 impl Delay {
-    pub fn new(gap: Duration, part: Boxed) -> Self {
+    pub fn new(gap: Duration, inner: Boxed) -> Self {
         Self {
-            part,
+            inner,
             gap: nanos(gap),
             due: 0,
         }
@@ -81,7 +81,7 @@ impl Generator for Delay {
                 until: Some(self.due),
             };
         }
-        let next = self.part.next(ctx);
+        let next = self.inner.next(ctx);
         if matches!(next, Next::Op(..)) {
             self.due = ctx.time.saturating_add(self.gap);
         }
@@ -89,6 +89,6 @@ impl Generator for Delay {
     }
 
     fn observe(&mut self, event: &Event) {
-        self.part.observe(event);
+        self.inner.observe(event);
     }
 }

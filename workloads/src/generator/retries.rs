@@ -11,14 +11,14 @@ use std::time::Duration;
 pub(crate) struct Retries<T> {
     /// The waiting items, each with the earliest time of its next attempt.
     waiting: VecDeque<(u64, T)>,
-    tried: BTreeMap<ProcessId, T>,
+    in_flight: BTreeMap<ProcessId, T>,
 }
 
 impl<T> Retries<T> {
-    pub fn new(things: impl IntoIterator<Item = T>) -> Self {
+    pub fn new(items: impl IntoIterator<Item = T>) -> Self {
         Self {
-            waiting: things.into_iter().map(|thing| (0, thing)).collect(),
-            tried: BTreeMap::new(),
+            waiting: items.into_iter().map(|item| (0, item)).collect(),
+            in_flight: BTreeMap::new(),
         }
     }
 
@@ -36,37 +36,37 @@ impl<T> Retries<T> {
             return Next::Pending { until: None };
         };
         let due = self.waiting.iter().position(|(at, _)| *at <= ctx.time);
-        let Some((_, mut thing)) = due.and_then(|at| self.waiting.remove(at)) else {
+        let Some((_, mut item)) = due.and_then(|at| self.waiting.remove(at)) else {
             let until = self.waiting.iter().map(|(at, _)| *at).min();
             return Next::Pending { until };
         };
-        let (process, op) = start(&mut thing, *first);
-        self.tried.insert(process, thing);
+        let (process, op) = start(&mut item, *first);
+        self.in_flight.insert(process, item);
         Next::Op(process, op)
     }
 
     /// Returns whether no item is waiting or in flight.
     pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.tried.is_empty()
+        self.waiting.is_empty() && self.in_flight.is_empty()
     }
 
     /// If this event completes an attempt, removes and returns its item.
-    pub fn ended(&mut self, event: &Event) -> Option<T> {
+    pub fn completed(&mut self, event: &Event) -> Option<T> {
         match event.phase {
             Phase::Invoke => None,
-            _ => self.tried.remove(&event.process),
+            _ => self.in_flight.remove(&event.process),
         }
     }
 
     /// Schedules another attempt for `pause` after this event.
-    pub fn again(&mut self, event: &Event, pause: Duration, thing: T) {
+    pub fn retry(&mut self, event: &Event, pause: Duration, item: T) {
         let at = event.time.saturating_add(nanos(pause));
-        self.waiting.push_back((at, thing));
+        self.waiting.push_back((at, item));
     }
 
-    /// Like [`Self::again`], but puts the item at the front of the queue.
-    pub fn again_first(&mut self, event: &Event, pause: Duration, thing: T) {
-        self.again(event, pause, thing);
+    /// Like [`Self::retry`], but puts the item at the front of the queue.
+    pub fn retry_first(&mut self, event: &Event, pause: Duration, item: T) {
+        self.retry(event, pause, item);
         self.waiting.rotate_right(1);
     }
 }

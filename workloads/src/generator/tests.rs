@@ -57,7 +57,7 @@ fn keys(history: &History) -> Vec<i64> {
 }
 
 #[test]
-fn a_sequence_gives_each_operation_once_to_whoever_is_free() {
+fn a_sequence_emits_each_operation_once_to_a_free_process() {
     let history = simulation(2).run(&mut Sequence::new((1..=5).map(read)));
     assert_eq!(
         script(&history),
@@ -70,7 +70,7 @@ fn a_sequence_gives_each_operation_once_to_whoever_is_free() {
 }
 
 #[test]
-fn phases_are_parted_by_a_barrier_and_a_sleep_waits() {
+fn phases_are_separated_by_a_barrier_and_a_sleep_waits() {
     let mut phases = Phases::new([
         Box::new(Sequence::new((1..=3).map(read))) as Boxed,
         Box::new(Sleep::new(Duration::from_millis(50))),
@@ -83,7 +83,7 @@ fn phases_are_parted_by_a_barrier_and_a_sleep_waits() {
 }
 
 #[test]
-fn limits_end_a_part_by_count_and_by_time() {
+fn limits_stop_a_generator_by_count_and_by_time() {
     let history = simulation(2).run(&mut Limit::new(7, reads(1)));
     assert_eq!(keys(&history).len(), 7);
     let history = simulation(2).run(&mut TimeLimit::new(Duration::from_millis(35), reads(1)));
@@ -92,7 +92,7 @@ fn limits_end_a_part_by_count_and_by_time() {
 }
 
 #[test]
-fn a_delay_parts_the_starts_of_operations() {
+fn a_delay_separates_the_starts_of_operations() {
     let mut delayed = Limit::new(3, Box::new(Delay::new(Duration::from_millis(25), reads(1))));
     assert_eq!(
         script(&simulation(2).run(&mut delayed)),
@@ -115,12 +115,15 @@ fn a_stagger_keeps_a_total_rate_whatever_the_number_of_threads() {
 }
 
 #[test]
-fn a_mix_chooses_by_weight_and_goes_on_with_what_is_left() {
-    let parts = [
+fn a_mix_chooses_by_weight_and_continues_with_the_remaining_generators() {
+    let generators = [
         (3, reads(1)),
         (1, Box::new(Limit::new(20, reads(2))) as Boxed),
     ];
-    let mut mix = Limit::new(1_000, Box::new(Mix::new(parts, seed::stream(42, "mix"))));
+    let mut mix = Limit::new(
+        1_000,
+        Box::new(Mix::new(generators, seed::stream(42, "mix"))),
+    );
     let keys = keys(&simulation(20).run(&mut mix));
     assert_eq!(keys.len(), 1_000);
     assert_eq!(keys.iter().filter(|key| **key == 2).count(), 20);
@@ -133,7 +136,7 @@ fn a_mix_chooses_by_weight_and_goes_on_with_what_is_left() {
 }
 
 #[test]
-fn any_takes_turns_and_ends_when_all_have() {
+fn any_alternates_and_is_done_when_all_generators_are() {
     let mut any = Any::new([
         Box::new(Limit::new(2, reads(1))) as Boxed,
         Box::new(Limit::new(4, reads(2))),
@@ -188,9 +191,9 @@ fn a_crashed_process_is_replaced_and_keeps_its_thread() {
 
 /// Drives `UntilOk` with these outcomes, in order of invocation. Returns the time in ms, the process and the key of
 /// each attempt.
-fn until_ok(mut answers: Vec<Phase>) -> Vec<(u64, u64, i64)> {
+fn until_ok(mut outcomes: Vec<Phase>) -> Vec<(u64, u64, i64)> {
     let mut generator = UntilOk::new([read(1), read(2)], 3, Duration::from_millis(100));
-    let mut asked = Vec::new();
+    let mut attempts = Vec::new();
     let mut time = 0;
     loop {
         let free = [ProcessId(0), ProcessId(1)];
@@ -203,11 +206,11 @@ fn until_ok(mut answers: Vec<Phase>) -> Vec<(u64, u64, i64)> {
                 let Some(&Key::Int(key)) = op.key() else {
                     panic!()
                 };
-                asked.push((time / 1_000_000, process.0, key));
-                let phase = if answers.is_empty() {
+                attempts.push((time / 1_000_000, process.0, key));
+                let phase = if outcomes.is_empty() {
                     Phase::Ok(Ret::Value(Value::Nil))
                 } else {
-                    answers.remove(0)
+                    outcomes.remove(0)
                 };
                 for phase in [Phase::Invoke, phase] {
                     generator.observe(&Event {
@@ -220,7 +223,7 @@ fn until_ok(mut answers: Vec<Phase>) -> Vec<(u64, u64, i64)> {
                 }
             }
             Next::Pending { until } => time = until.expect("the generator waits only for a pause"),
-            Next::Done => return asked,
+            Next::Done => return attempts,
         }
     }
 }

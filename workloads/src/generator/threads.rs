@@ -8,26 +8,26 @@ use std::ops::Range;
 /// Offers the inner generator only the free processes of a range of threads.
 pub struct OnThreads {
     threads: Range<u64>,
-    part: Boxed,
+    inner: Boxed,
     free: Vec<ProcessId>,
 }
 
 impl OnThreads {
-    pub fn new(threads: Range<u64>, part: Boxed) -> Self {
+    pub fn new(threads: Range<u64>, inner: Boxed) -> Self {
         Self {
             threads,
-            part,
+            inner,
             free: Vec::new(),
         }
     }
 }
 
 /// Reserves the given number of threads for each generator, starting at thread 0. `rest` gets the remaining threads.
-pub fn reserve(parts: impl IntoIterator<Item = (u64, Boxed)>, rest: Boxed) -> Any {
+pub fn reserve(generators: impl IntoIterator<Item = (u64, Boxed)>, rest: Boxed) -> Any {
     let mut first = 0;
     let mut all: Vec<Boxed> = Vec::new();
-    for (count, part) in parts {
-        all.push(Box::new(OnThreads::new(first..first + count, part)));
+    for (count, inner) in generators {
+        all.push(Box::new(OnThreads::new(first..first + count, inner)));
         first += count;
     }
     all.push(Box::new(OnThreads::new(first..u64::MAX, rest)));
@@ -42,13 +42,13 @@ impl Generator for OnThreads {
                 .iter()
                 .filter(|process| self.threads.contains(&ctx.thread(**process))),
         );
-        self.part.next(&Context {
+        self.inner.next(&Context {
             free: &self.free,
             ..*ctx
         })
     }
 
     fn observe(&mut self, event: &Event) {
-        self.part.observe(event);
+        self.inner.observe(event);
     }
 }

@@ -49,11 +49,11 @@ impl Generator for UntilOk {
     }
 
     fn observe(&mut self, event: &Event) {
-        if let Some(attempt) = self.tries.ended(event)
+        if let Some(attempt) = self.tries.completed(event)
             && !matches!(event.phase, Phase::Ok(_))
             && attempt.left > 0
         {
-            self.tries.again(event, self.pause, attempt);
+            self.tries.retry(event, self.pause, attempt);
         }
     }
 }

@@ -324,7 +324,7 @@ mod tests {
         for (text, named) in [
             (
                 "vary: {sync: [sometimes]}",
-                "cell control, sync=sometimes: strata: setting `sync` can't be `sometimes`",
+                "cell control, sync=sometimes: strata: setting `sync` cannot be `sometimes`",
             ),
             (
                 "{base: {env: loopback}, scenarios: [power-loss]}",

@@ -22,7 +22,7 @@ struct State {
     backups: Vec<Backup>,
     attempts: u32,
     /// Number of backups, from the start of the list, that belong to clusters that have been lost.
-    of_lost_clusters: usize,
+    stale_backups: usize,
 }
 
 impl Catalog {
@@ -43,7 +43,7 @@ impl Catalog {
 
     pub fn newest(&self) -> Option<Backup> {
         let state = self.state.lock();
-        state.backups[state.of_lost_clusters..].last().cloned()
+        state.backups[state.stale_backups..].last().cloned()
     }
 
     /// Returns the base for an incremental backup in the current attempt. There is none after a failed attempt, which
@@ -93,7 +93,7 @@ impl Catalog {
         self.suspend();
         self.refuses_clients.store(true, Ordering::Relaxed);
         let mut state = self.state.lock();
-        state.of_lost_clusters = state.backups.len();
+        state.stale_backups = state.backups.len();
     }
 
     pub fn admit_clients(&self) {

@@ -2,34 +2,34 @@
 
 use crate::Result;
 use crate::backups::Backup;
-use crate::described::OnNode;
+use crate::described::NodeContext;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Maximum number of bytes that the controller relays at a time between two remote machines.
 const CHUNK_BYTES: u64 = 16 << 20;
 
-fn root(node: &OnNode) -> PathBuf {
+fn root(node: &NodeContext) -> PathBuf {
     node.node().dir().join("backups")
 }
 
-pub fn directory(node: &OnNode, number: u32) -> PathBuf {
+pub fn directory(node: &NodeContext, number: u32) -> PathBuf {
     root(node).join(number.to_string())
 }
 
 /// Creates the empty directory of a backup.
-pub async fn create(node: &OnNode, number: u32) -> Result<PathBuf> {
+pub async fn create(node: &NodeContext, number: u32) -> Result<PathBuf> {
     recreate(node, directory(node, number)).await
 }
 
-async fn recreate(node: &OnNode, directory: PathBuf) -> Result<PathBuf> {
+async fn recreate(node: &NodeContext, directory: PathBuf) -> Result<PathBuf> {
     node.node().remove_folder(&directory).await?;
     node.node().make_folder(&directory).await?;
     Ok(directory)
 }
 
 /// Deletes the backups up to number `last`, except those in `kept`.
-pub async fn remove_except(node: &OnNode, last: u32, kept: &[u32]) -> Result<()> {
+pub async fn remove_except(node: &NodeContext, last: u32, kept: &[u32]) -> Result<()> {
     if kept.is_empty() {
         return Ok(node.node().remove_folder(&root(node)).await?);
     }
@@ -40,7 +40,7 @@ pub async fn remove_except(node: &OnNode, last: u32, kept: &[u32]) -> Result<()>
 }
 
 /// Makes a backup survive a reset of its machine, and returns its size.
-pub async fn keep(node: &OnNode, directory: &Path) -> Result<u64> {
+pub async fn keep(node: &NodeContext, directory: &Path) -> Result<u64> {
     if node.deployment.installation.elsewhere {
         shell(
             node,
@@ -56,8 +56,8 @@ pub async fn keep(node: &OnNode, directory: &Path) -> Result<u64> {
 
 /// Copies a backup over its bases into a new directory of `to`, and returns that directory.
 pub async fn copy(
-    from: &OnNode,
-    to: &OnNode,
+    from: &NodeContext,
+    to: &NodeContext,
     backup: &Backup,
     timeout: Duration,
 ) -> Result<PathBuf> {
@@ -82,8 +82,8 @@ pub async fn copy(
 
 /// Copies the contents of a directory to another machine, as a tar archive.
 async fn transfer(
-    (from, source): (&OnNode, &Path),
-    (to, copy): (&OnNode, &Path),
+    (from, source): (&NodeContext, &Path),
+    (to, copy): (&NodeContext, &Path),
     timeout: Duration,
 ) -> Result<()> {
     let name = format!("to-{}", to.node().id());
@@ -117,19 +117,19 @@ async fn transfer(
 }
 
 async fn shell(
-    node: &OnNode,
+    node: &NodeContext,
     log: &str,
     script: &str,
     paths: &[&Path],
     timeout: Duration,
 ) -> Result<()> {
     let shell = ["/bin/sh", "-c", script, "sh"].map(str::to_owned);
-    let words = Vec::from_iter(
+    let argv = Vec::from_iter(
         shell
             .into_iter()
             .chain(paths.iter().map(|path| path.display().to_string())),
     );
     Ok(node
-        .run_logged(&words, script, &format!("{log}.txt"), timeout)
+        .run_logged(&argv, script, &format!("{log}.txt"), timeout)
         .await?)
 }

@@ -2,8 +2,8 @@
 //! used.
 
 use super::{Addresses, Ask, Description, Extensions, Nothing, Of, Template};
-use crate::described::answer::Place;
 use crate::described::operations::KNOWN;
+use crate::described::response::Place;
 use crate::described::template::{Check, Name};
 use crate::described::{nodes, steps};
 use std::path::Path;
@@ -67,7 +67,11 @@ fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Ask>, known: Check
         Ok(_) => Ok(()),
         Err(_) => known(name),
     };
-    at(path, all.into_iter().try_for_each(|ask| ask.check(&known)))
+    at(
+        path,
+        all.into_iter()
+            .try_for_each(|request| request.check(&known)),
+    )
 }
 
 fn is_mount_point(path: &str) -> bool {
@@ -252,23 +256,23 @@ impl Description {
             let problem = "define a request for each operation, or a client program";
             return refuse("operations", problem);
         }
-        for (name, ask) in &self.operations {
+        for (name, request) in &self.operations {
             let path = &format!("operations.{name}");
             let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
                 let known = known_instead(name, &KNOWN.map(|(known, _)| known));
                 return refuse(path, format!("no such operation{known}"));
             };
-            if ask.events.is_some() != (name == "watch") {
+            if request.events.is_some() != (name == "watch") {
                 let problem = "`watch` needs `events`, which no other operation accepts";
                 return refuse(path, problem);
             }
-            requests(path, [ask], &self.node_names(&[&OPERATION, own]))?;
+            requests(path, [request], &self.node_names(&[&OPERATION, own]))?;
         }
         Ok(())
     }
 
     fn check_own(&self) -> Checked {
-        for (name, ask) in &self.own {
+        for (name, request) in &self.own {
             let path = &format!("own.{name}");
             if self.client.is_some() {
                 return refuse(path, "a client program must list its reads in `client.own`");
@@ -276,12 +280,12 @@ impl Description {
             if !["read", "list", "elements"].contains(&name.as_str()) {
                 return refuse(path, "no such read; known: read, list, elements");
             }
-            if ask.value.is_none() {
+            if request.value.is_none() {
                 let problem =
                     "`value` is needed to select the value that was read from the response";
                 return refuse(path, problem);
             }
-            requests(path, [ask], &self.node_names(&[&OPERATION]))?;
+            requests(path, [request], &self.node_names(&[&OPERATION]))?;
         }
         let mut named = self.client.iter().flat_map(|client| &client.own);
         if let Some(name) = named.find(|name| !["read", "list"].contains(&name.as_str())) {
@@ -293,9 +297,9 @@ impl Description {
 
     /// Checks that `command` and `client` requests appear only where they are supported.
     fn check_senders(&self) -> Checked {
-        let is_local = |ask: &Ask| !ask.command.is_empty() || !ask.client.is_empty();
-        for (path, asks) in [("operations", &self.operations), ("own", &self.own)] {
-            if let Some((name, _)) = asks.iter().find(|(_, ask)| is_local(ask)) {
+        let is_local = |request: &Ask| !request.command.is_empty() || !request.client.is_empty();
+        for (path, requests) in [("operations", &self.operations), ("own", &self.own)] {
+            if let Some((name, _)) = requests.iter().find(|(_, request)| is_local(request)) {
                 let problem = "an operation must be a network request; for anything else, write a client program";
                 return refuse(&format!("{path}.{name}"), problem);
             }
@@ -311,11 +315,12 @@ impl Description {
             ("server.status", &server.status.0),
             ("server.transfer", server.transfer.as_slice()),
         ];
-        for (path, asks) in own.into_iter().chain(upkeep) {
-            if self.client.is_none() && asks.iter().any(|ask| !ask.client.is_empty()) {
+        for (path, requests) in own.into_iter().chain(upkeep) {
+            if self.client.is_none() && requests.iter().any(|request| !request.client.is_empty()) {
                 return refuse(path, "`client` needs a client program");
             }
-            if path == "server.status" && asks.iter().any(|ask| !ask.command.is_empty()) {
+            if path == "server.status" && requests.iter().any(|request| !request.command.is_empty())
+            {
                 let problem =
                     "the status is polled too often for a `command`; use a request or `client`";
                 return refuse(path, problem);
@@ -405,7 +410,7 @@ impl Description {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn an_unknown_name_in_a_variable_is_refused_in_its_place() {
+    fn an_unknown_placeholder_in_a_variable_is_rejected_with_its_location() {
         let text = "system: a\nport: 1\nserver:\n  start: [a]\n  environment:\n    ID: '{nod}'";
         let refusal = super::Description::parse(text, "a.yaml").unwrap_err();
         let expected = "a.yaml:6:9: server.environment.ID: `{nod}` is not defined here";

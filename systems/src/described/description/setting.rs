@@ -74,9 +74,9 @@ impl Setting {
     /// Computes the effective default and the text that lists the allowed values. `here` is the value of `{here}` in
     /// the default.
     pub(in crate::described) fn complete(&mut self, here: &str) {
-        let mut given = self.variable.iter().flat_map(std::env::var);
-        let given = given.find(|value| !value.is_empty());
-        self.default_text = given.or(self.default_in(here).ok()).unwrap_or_default();
+        let mut result = self.variable.iter().flat_map(std::env::var);
+        let result = result.find(|value| !value.is_empty());
+        self.default_text = result.or(self.default_in(here).ok()).unwrap_or_default();
         self.allowed_text = self.allowed();
     }
 

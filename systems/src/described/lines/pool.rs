@@ -1,6 +1,6 @@
 //! The process pool of a client program. Processes are started on demand, reused, and replaced when they hang.
 
-use super::process::{Record, Running};
+use super::process::{ClientProcess, ResponseStats};
 use crate::client_clocks::ClientClocks;
 use crate::described::deployment::Deployment;
 use crate::described::description::Description;
@@ -20,14 +20,14 @@ use tokio::process::Command;
 
 /// A process is considered hung if a request is pending and it has been silent for this long. The value is generous
 /// because many processes start at once, which is slow on a busy machine.
-pub(super) const SILENCE: Duration = Duration::from_secs(5);
+pub(super) const HANG_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent processes, so that an unresponsive store cannot fill the machine with waiting clients.
-const MOST_PROCESSES: usize = 128;
+const MAX_PROCESSES: usize = 128;
 /// The program is reported as broken after this many starts without any response.
-const FRUITLESS: u64 = 10;
+const MAX_SILENT_STARTS: u64 = 10;
 
 /// All client processes of one run.
-pub struct Programs {
+pub struct ClientPool {
     pub clocks: Option<ClientClocks>,
     /// Number of clients that one process serves concurrently.
     parallel: usize,
@@ -42,20 +42,20 @@ pub struct Programs {
     files: &'static [(&'static str, &'static str)],
     /// The file that receives the standard error of the processes.
     log: Mutex<Option<PathBuf>>,
-    pub(super) idle: Mutex<Vec<Seat>>,
-    pub(super) silence: Duration,
+    pub(super) idle: Mutex<Vec<Slot>>,
+    pub(super) hang_timeout: Duration,
     pub(super) requests: AtomicU64,
-    seats: AtomicU64,
-    pub(super) record: Arc<Record>,
+    slots: AtomicU64,
+    pub(super) record: Arc<ResponseStats>,
 }
 
 /// A slot in a process, used by one client at a time. The program identifies it by its number.
-pub(super) struct Seat {
+pub(super) struct Slot {
     pub number: u64,
-    pub process: Arc<Running>,
+    pub process: Arc<ClientProcess>,
 }
 
-impl Programs {
+impl ClientPool {
     /// Creates the pool, and checks that the program exists.
     pub fn new(
         description: &'static Description,
@@ -103,44 +103,44 @@ impl Programs {
             files: description.files,
             log: Mutex::default(),
             idle: Mutex::default(),
-            silence: description
+            hang_timeout: description
                 .server
                 .late_after
-                .map_or(SILENCE, |late| SILENCE + 8 * late.0),
+                .map_or(HANG_TIMEOUT, |late| HANG_TIMEOUT + 8 * late.0),
             requests: AtomicU64::new(1),
-            seats: AtomicU64::new(1),
+            slots: AtomicU64::new(1),
             record: Arc::default(),
         }
     }
 
     /// Starts a new run. The standard error of the processes is logged in the given directory.
-    pub fn begin(&self, folder: &Path, deployment: &Deployment) -> Result<()> {
+    pub fn begin(&self, dir: &Path, deployment: &Deployment) -> Result<()> {
         self.idle.lock().clear();
         let env = deployment.env()?;
         let names = ClientNames {
             deployment,
             env: env.as_ref(),
-            shared: &folder.join(crate::SHARED),
+            shared: &dir.join(crate::SHARED),
         };
         let command = fill_all(deployment.description.client_command(), &names)
             .map_err(|error| Error::Setting(format!("client.program: {error}")))?;
         *self.command.lock() = located(command, &self.program);
-        *self.log.lock() = Some(folder.join("client.log"));
+        *self.log.lock() = Some(dir.join("client.log"));
         for (name, text) in self.files {
-            let path = folder.join(name);
+            let path = dir.join(name);
             std::fs::write(&path, text)
                 .map_err(|error| Error::Failed(format!("{}: {error}", path.display())))?;
-            *self.folder.lock() = folder.to_owned();
+            *self.folder.lock() = dir.to_owned();
         }
         Ok(())
     }
 
     /// Sets the directory and the host names of the client container, if there is one, for the current run.
-    pub fn place(&self, folder: &Path, hosts: Vec<(std::net::IpAddr, String)>) {
+    pub fn configure_container(&self, dir: &Path, hosts: Vec<(std::net::IpAddr, String)>) {
         if let Some(container) = self.container.lock().as_mut() {
             container.visible.retain(|path| *path != container.folder);
-            container.visible.push(folder.to_owned());
-            container.folder = folder.to_owned();
+            container.visible.push(dir.to_owned());
+            container.folder = dir.to_owned();
             container.hosts = hosts;
             container.workdir = self.folder.lock().clone();
         }
@@ -158,15 +158,16 @@ impl Programs {
                 if *count == 1 { "line" } else { "lines" }
             ));
         }
-        let fruitless = self.record.fruitless.load(Ordering::Relaxed);
-        if fruitless >= FRUITLESS && self.record.answers.load(Ordering::Relaxed) == 0 {
+        let silent_starts = self.record.silent_starts.load(Ordering::Relaxed);
+        if silent_starts >= MAX_SILENT_STARTS && self.record.responses.load(Ordering::Relaxed) == 0
+        {
             let log = self
                 .log
                 .lock()
                 .as_ref()
                 .map(|log| format!("; its errors are in {}", log.display()));
             why.push(format!(
-                "the client program was started {fruitless} times and never responded; does it flush its output after \
+                "the client program was started {silent_starts} times and never responded; does it flush its output after \
                  each line?{}",
                 log.unwrap_or_default()
             ));
@@ -174,41 +175,41 @@ impl Programs {
         why
     }
 
-    pub(super) fn take(&self) -> Result<Seat> {
+    pub(super) fn take(&self) -> Result<Slot> {
         let mut idle = self.idle.lock();
-        idle.retain(|seat| !seat.process.has_ended());
-        if let Some(seat) = idle.pop() {
-            return Ok(seat);
+        idle.retain(|slot| !slot.process.has_exited());
+        if let Some(slot) = idle.pop() {
+            return Ok(slot);
         }
         let process = Arc::new(self.start()?);
-        let seat = || Seat {
-            number: self.seats.fetch_add(1, Ordering::Relaxed),
+        let slot = || Slot {
+            number: self.slots.fetch_add(1, Ordering::Relaxed),
             process: Arc::clone(&process),
         };
-        idle.extend((1..self.parallel).map(|_| seat()));
-        Ok(seat())
+        idle.extend((1..self.parallel).map(|_| slot()));
+        Ok(slot())
     }
 
     /// Kills an unresponsive process, and starts its replacement immediately.
-    pub(super) fn replace(&self, seat: Seat) {
-        seat.process.end();
-        drop(seat);
-        if self.record.answers.load(Ordering::Relaxed) == 0 {
-            self.record.fruitless.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn replace(&self, slot: Slot) {
+        slot.process.end();
+        drop(slot);
+        if self.record.responses.load(Ordering::Relaxed) == 0 {
+            self.record.silent_starts.fetch_add(1, Ordering::Relaxed);
         }
         if let Ok(spare) = self.take() {
             self.idle.lock().push(spare);
         }
     }
 
-    fn start(&self) -> Result<Running> {
-        if self.record.running.load(Ordering::Relaxed) >= MOST_PROCESSES {
-            let problem = format!("{MOST_PROCESSES} client processes are busy");
+    fn start(&self) -> Result<ClientProcess> {
+        if self.record.running.load(Ordering::Relaxed) >= MAX_PROCESSES {
+            let problem = format!("{MAX_PROCESSES} client processes are busy");
             return Err(Error::Failed(problem));
         }
         let mut command = self.command.lock().clone();
         let program = command.first().cloned().unwrap_or_default();
-        let wrong =
+        let to_error =
             |error: std::io::Error| Error::Failed(format!("client program {program}: {error}"));
         let errors = match &*self.log.lock() {
             Some(log) => testbed::process::log_pipe(log)?.into(),
@@ -217,7 +218,7 @@ impl Programs {
         if let Some(container) = self.container.lock().as_ref() {
             command = container
                 .command(&container::own_program(), command)
-                .map_err(wrong)?;
+                .map_err(to_error)?;
         }
         // The child never outlives this process: its input closes, and the kernel kills it.
         let child = Command::new("setpriv")
@@ -229,8 +230,8 @@ impl Programs {
             .stderr(errors)
             .kill_on_drop(true)
             .spawn()
-            .map_err(wrong)?;
-        Running::new(child, &self.record).map_err(wrong)
+            .map_err(to_error)?;
+        ClientProcess::new(child, &self.record).map_err(to_error)
     }
 }
 

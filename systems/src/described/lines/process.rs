@@ -14,15 +14,15 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Maximum size of a response line.
-const LINE_BYTES: u64 = 16 << 20;
+const MAX_LINE_BYTES: u64 = 16 << 20;
 /// Maximum number of malformed lines to quote, and the maximum length of each.
-const SHOWN: usize = 5;
-const SHOWN_BYTES: usize = 200;
+const MAX_QUOTED_LINES: usize = 5;
+const MAX_QUOTED_BYTES: usize = 200;
 
 /// A response, or the reason why the line is not one.
-pub(super) type ProgramAnswer = Result<Json, String>;
+pub(super) type ProgramResponse = Result<Json, String>;
 
-pub(super) struct Running {
+pub(super) struct ClientProcess {
     /// Killed when it is dropped.
     child: Mutex<Child>,
     input: tokio::sync::Mutex<ChildStdin>,
@@ -32,44 +32,44 @@ pub(super) struct Running {
 /// The requests that are waiting for a response from one process.
 struct Inbox {
     /// When the program was started or last produced output.
-    heard: Instant,
-    waiting: HashMap<u64, oneshot::Sender<ProgramAnswer>>,
+    last_output: Instant,
+    waiting: HashMap<u64, oneshot::Sender<ProgramResponse>>,
     /// Requests that have timed out.
-    given_up: HashSet<u64>,
-    ended: bool,
+    timed_out: HashSet<u64>,
+    exited: bool,
 }
 
 /// Statistics on the responses, which are needed when the run is checked.
 #[derive(Default)]
-pub(super) struct Record {
-    pub answers: AtomicU64,
+pub(super) struct ResponseStats {
+    pub responses: AtomicU64,
     /// Number of running processes.
     pub running: AtomicUsize,
     /// Number of processes that were killed before any response had been received.
-    pub fruitless: AtomicU64,
+    pub silent_starts: AtomicU64,
     pub misunderstood: Mutex<(u64, Vec<String>)>,
 }
 
-impl Record {
+impl ResponseStats {
     pub fn misunderstood(&self, what: String) {
         let (count, shown) = &mut *self.misunderstood.lock();
         *count += 1;
-        if shown.len() < SHOWN {
-            shown.push(text::shown::short(&what, SHOWN_BYTES).into_owned());
+        if shown.len() < MAX_QUOTED_LINES {
+            shown.push(text::shown::short(&what, MAX_QUOTED_BYTES).into_owned());
         }
     }
 }
 
-impl Running {
+impl ClientProcess {
     /// Wraps a child whose standard input and output are pipes.
-    pub fn new(mut child: Child, record: &Arc<Record>) -> io::Result<Self> {
+    pub fn new(mut child: Child, record: &Arc<ResponseStats>) -> io::Result<Self> {
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let inbox = Arc::new(Mutex::new(Inbox {
-            heard: Instant::now(),
+            last_output: Instant::now(),
             waiting: HashMap::new(),
-            given_up: HashSet::new(),
-            ended: false,
+            timed_out: HashSet::new(),
+            exited: false,
         }));
         record.running.fetch_add(1, Ordering::Relaxed);
         tokio::spawn(listen(output, inbox.clone(), record.clone()));
@@ -80,28 +80,28 @@ impl Running {
         })
     }
 
-    pub fn has_ended(&self) -> bool {
-        self.inbox.lock().ended
+    pub fn has_exited(&self) -> bool {
+        self.inbox.lock().exited
     }
 
     pub fn silent_for(&self) -> Duration {
-        self.inbox.lock().heard.elapsed()
+        self.inbox.lock().last_output.elapsed()
     }
 
     pub fn end(&self) {
-        self.inbox.lock().ended = true;
+        self.inbox.lock().exited = true;
         // The process may have exited already.
         let _ = self.child.lock().start_kill();
     }
 
     /// Sends a request and waits for its response. Returns `None` on a timeout.
-    pub async fn ask(
+    pub async fn send(
         &self,
         id: u64,
         request: &str,
         limit: Duration,
-    ) -> Result<Option<ProgramAnswer>, Failure> {
-        let (sender, answer) = oneshot::channel();
+    ) -> Result<Option<ProgramResponse>, Failure> {
+        let (sender, response) = oneshot::channel();
         self.inbox.lock().waiting.insert(id, sender);
         let writing = async { self.input.lock().await.write_all(request.as_bytes()).await };
         let failure = match timeout(limit, writing).await {
@@ -112,13 +112,15 @@ impl Running {
             }
             // A line without its newline is not a request, so this failure is definite.
             Ok(Err(_)) => Failure::definite("client: the program has exited"),
-            Ok(Ok(())) if self.has_ended() => Failure::indefinite("client: the program has exited"),
-            Ok(Ok(())) => match timeout(limit, answer).await {
-                Ok(Ok(answer)) => return Ok(Some(answer)),
+            Ok(Ok(())) if self.has_exited() => {
+                Failure::indefinite("client: the program has exited")
+            }
+            Ok(Ok(())) => match timeout(limit, response).await {
+                Ok(Ok(response)) => return Ok(Some(response)),
                 Ok(Err(_)) => Failure::indefinite("client: the program exited before it responded"),
                 Err(_) => {
                     let mut inbox = self.inbox.lock();
-                    inbox.given_up.insert(id);
+                    inbox.timed_out.insert(id);
                     inbox.waiting.remove(&id);
                     return Ok(None);
                 }
@@ -130,43 +132,43 @@ impl Running {
 }
 
 /// Delivers each response to its caller until the program exits.
-async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, record: Arc<Record>) {
-    let mut output = BufReader::new(output).take(LINE_BYTES);
+async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, record: Arc<ResponseStats>) {
+    let mut output = BufReader::new(output).take(MAX_LINE_BYTES);
     let mut line = Vec::new();
     while let Ok(1..) = output.read_until(b'\n', &mut line).await {
-        let said = String::from_utf8_lossy(&line);
-        let answer = serde_json::from_str(said.trim()).unwrap_or_default();
-        inbox.lock().deliver(said.trim(), answer, &record);
+        let text = String::from_utf8_lossy(&line);
+        let response = serde_json::from_str(text.trim()).unwrap_or_default();
+        inbox.lock().deliver(text.trim(), response, &record);
         line.clear();
-        output.set_limit(LINE_BYTES);
+        output.set_limit(MAX_LINE_BYTES);
     }
     record.running.fetch_sub(1, Ordering::Relaxed);
     let mut inbox = inbox.lock();
-    inbox.ended = true;
+    inbox.exited = true;
     inbox.waiting.clear();
 }
 
 impl Inbox {
-    fn deliver(&mut self, said: &str, answer: Json, record: &Record) {
-        self.heard = Instant::now();
-        let wrong = |why: &str| record.misunderstood(format!("{said} ({why})"));
-        if let Some(id) = answer["id"].as_u64() {
+    fn deliver(&mut self, text: &str, response: Json, record: &ResponseStats) {
+        self.last_output = Instant::now();
+        let report_malformed = |why: &str| record.misunderstood(format!("{text} ({why})"));
+        if let Some(id) = response["id"].as_u64() {
             if let Some(waiting) = self.waiting.remove(&id) {
-                record.answers.fetch_add(1, Ordering::Relaxed);
+                record.responses.fetch_add(1, Ordering::Relaxed);
                 // If the caller has just timed out, the response is dropped as late.
-                let _ = waiting.send(Ok(answer));
-            } else if !self.given_up.remove(&id) {
-                wrong("no request has this `id`, or it was already answered");
+                let _ = waiting.send(Ok(response));
+            } else if !self.timed_out.remove(&id) {
+                report_malformed("no request has this `id`, or it was already answered");
             }
-        } else if !said.is_empty() {
-            wrong("expected an object with the `id` of a request");
+        } else if !text.is_empty() {
+            report_malformed("expected an object with the `id` of a request");
             // With a single pending request, the line must be the response to it.
             if self.waiting.len() == 1
                 && let Some((_, waiting)) = self.waiting.drain().next()
             {
-                let said = text::shown::short(said, SHOWN_BYTES);
+                let text = text::shown::short(text, MAX_QUOTED_BYTES);
                 let _ = waiting.send(Err(format!(
-                    "the response is not a JSON object with an `id`: {said}"
+                    "the response is not a JSON object with an `id`: {text}"
                 )));
             }
         }

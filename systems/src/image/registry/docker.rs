@@ -71,14 +71,14 @@ impl Config {
             token.or(text(&login["auth"]).map(Login::Basic))
         });
         let helper = text(entry("credHelpers").unwrap_or(&config["credsStore"]));
-        match helper.map(|helper| self.ask_helper(&format!("docker-credential-{helper}"), server)) {
+        match helper.map(|helper| self.run_helper(&format!("docker-credential-{helper}"), server)) {
             Some(Ok(Some(login))) => Ok(Some(login)),
             Some(Err(problem)) if inline.is_none() => Err(problem),
             _ => Ok(inline),
         }
     }
 
-    fn ask_helper(&self, program: &str, server: &str) -> Result<Option<Login>, String> {
+    fn run_helper(&self, program: &str, server: &str) -> Result<Option<Login>, String> {
         let run = || {
             let mut input = tempfile::tempfile()?;
             input.write_all(server.as_bytes())?;

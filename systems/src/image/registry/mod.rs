@@ -23,7 +23,7 @@ use testbed::content;
 
 /// The registry of names without a host.
 const HUB: &str = "registry-1.docker.io";
-const SILENCE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for finding out whether an insecure registry speaks TLS.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of consecutive attempts that make no progress.
@@ -118,8 +118,8 @@ impl<'a> Registry<'a> {
         report: &'a dyn Fn(&str),
     ) -> io::Result<Self> {
         let mut http = Client::builder()
-            .connect_timeout(SILENCE)
-            .read_timeout(SILENCE)
+            .connect_timeout(IDLE_TIMEOUT)
+            .read_timeout(IDLE_TIMEOUT)
             .user_agent("shakedown")
             .https_only(!is_insecure)
             .tls_danger_accept_invalid_certs(is_insecure);
@@ -280,7 +280,7 @@ impl<'a> Registry<'a> {
         let mut response = self.send(request(), known).await?;
         // A challenge after a redirect is ignored: the login is for the registry alone.
         if response.status() == StatusCode::UNAUTHORIZED
-            && Url::parse(url).is_ok_and(|asked| asked.origin() == response.url().origin())
+            && Url::parse(url).is_ok_and(|requested| requested.origin() == response.url().origin())
             && let Some(challenge) = response.headers().get(WWW_AUTHENTICATE)
         {
             let new = self

@@ -154,7 +154,7 @@ impl Mock {
 }
 
 #[test]
-fn names_mean_what_they_do_to_docker() {
+fn image_names_are_parsed_as_docker_does() {
     let parts = |name| {
         Name::parse(name)
             .map(|name| format!("{} {} {}", name.host, name.repository, name.reference))

@@ -1,10 +1,10 @@
 //! Control requests to a described system: readiness checks, status polls, leadership transfers and membership changes.
 
-use super::answer::ServerAnswer;
 use super::ask::{Ask, Connections};
-use super::status::{Told, Words};
+use super::response::ServerAnswer;
+use super::status::{ReportedStatus, Told};
 use super::template::Names;
-use super::{Described, OnNode, description, lines, members};
+use super::{Described, NodeContext, description, lines, members};
 use crate::request::connect;
 use crate::{Admin, Error, Monitor, RemovedMember, Result, ServerStatus};
 use async_trait::async_trait;
@@ -14,71 +14,78 @@ use std::time::Duration;
 use testbed::{Environment, NodeId};
 
 /// Timeout of one request while waiting for a cluster.
-const ASK_LIMIT: Duration = Duration::from_millis(500);
+const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Described {
     /// Sends a control request on a new connection. A store that declares `late-after` may get a longer timeout.
     pub(super) async fn send(
         &self,
-        ask: &Ask,
-        node: &OnNode,
+        request: &Ask,
+        node: &NodeContext,
         names: &dyn Names,
         limit: Duration,
     ) -> std::result::Result<ServerAnswer, String> {
-        let told = self.description.server.late_after;
-        let limit = told.map_or(limit, |late| limit.max(2 * late.0));
-        if !ask.command.is_empty() {
-            let ran = async { node.run(&node.command(&ask.command, "command")?).await };
+        let configured = self.description.server.late_after;
+        let limit = configured.map_or(limit, |late| limit.max(2 * late.0));
+        if !request.command.is_empty() {
+            let ran = async { node.run(&node.command(&request.command, "command")?).await };
             return ran
                 .await
                 .map(|()| Default::default())
                 .map_err(|error| error.to_string());
         }
-        if !ask.client.is_empty() {
+        if !request.client.is_empty() {
             let mut client = lines::LinesClient::new(Arc::clone(&self.clients), node.clone());
-            let value = client.call(&ask.client_words(names)?, limit).await?;
+            let value = client.call(&request.client_args(names)?, limit).await?;
             return Ok(ServerAnswer::of_json(value));
         }
         let mut connections = Connections::through(self.http.clone());
-        let sent = ask
-            .send(&mut connections, node.server(ask.port), names, limit)
+        let sent = request
+            .send(&mut connections, node.server(request.port), names, limit)
             .await;
         sent.map_err(|failure| failure.reason().to_string())
     }
 
     /// Like [`Self::send`], but a response that does not report success is an error.
-    pub(super) async fn ask(
+    pub(super) async fn send_checked(
         &self,
-        ask: &Ask,
-        names: &OnNode,
+        request: &Ask,
+        names: &NodeContext,
         limit: Duration,
     ) -> std::result::Result<ServerAnswer, String> {
-        let server = names.server(ask.port);
-        let why = match self.send(ask, names, names, limit).await {
-            Ok(answer) if ask.done(&answer, names) => return Ok(answer),
-            Ok(answer) => match ask.ok.unmet(&answer, names) {
-                Some(unmet) => format!("{unmet}, in the response {}", answer.in_short()),
-                None => answer.in_short(),
+        let server = names.server(request.port);
+        let why = match self.send(request, names, names, limit).await {
+            Ok(response) if request.done(&response, names) => return Ok(response),
+            Ok(response) => match request.ok.unmet(&response, names) {
+                Some(unmet) => format!("{unmet}, in the response {}", response.in_short()),
+                None => response.in_short(),
             },
-            Err(why) if !ask.command.is_empty() => return Err(why),
+            Err(why) if !request.command.is_empty() => return Err(why),
             Err(why) => why,
         };
-        Err(format!("`{}` at {server}: {why}", ask.shown(names)?.trim()))
+        Err(format!(
+            "`{}` at {server}: {why}",
+            request.shown(names)?.trim()
+        ))
     }
 
-    async fn words(&self, id: &NodeId, limit: Duration) -> std::result::Result<Words, String> {
+    async fn fetch_status(
+        &self,
+        id: &NodeId,
+        limit: Duration,
+    ) -> std::result::Result<ReportedStatus, String> {
         let names = self.deployment.on(id).map_err(|error| error.to_string())?;
-        let mut words = Words::default();
+        let mut reported = ReportedStatus::default();
         // Read first: a response of the previous process must not get the uptime of the next one.
         let started = self.deployment.state.lock().started.get(id).copied();
-        for (i, ask) in self.description.server.status.0.iter().enumerate() {
+        for (i, request) in self.description.server.status.0.iter().enumerate() {
             // Only the first request is sent on every poll. The others fetch counters, which are expensive for the
             // server, so they are cached.
-            let answer = match names.recent(i).filter(|_| i > 0) {
-                Some(answer) => answer,
-                None => names.keep(i, self.ask(ask, &names, limit).await?),
+            let response = match names.cached_status(i).filter(|_| i > 0) {
+                Some(response) => response,
+                None => names.cache_status(i, self.send_checked(request, &names, limit).await?),
             };
-            words.add(ask, &answer, &names);
+            reported.add(request, &response, &names);
         }
         if self.description.server.status.0.is_empty() {
             let server = match names.node().addr() {
@@ -91,27 +98,27 @@ impl Described {
                 .map_err(|_| format!("cannot connect to {server}"))?;
         }
         // The uptime is how readers of the counters notice that a restart has reset them.
-        if let (0, Some(started)) = (words.status.uptime_ms, started) {
-            words.status.uptime_ms = (started.elapsed().as_millis() as u64).max(1);
+        if let (0, Some(started)) = (reported.status.uptime_ms, started) {
+            reported.status.uptime_ms = (started.elapsed().as_millis() as u64).max(1);
         }
         if let (None, Some(applied), Some(kept)) = (
-            words.status.first_index,
-            words.status.applied,
+            reported.status.first_index,
+            reported.status.applied,
             Monitor::entries_kept(self),
         ) {
-            words.status.first_index = Some(applied.saturating_sub(kept).max(1));
+            reported.status.first_index = Some(applied.saturating_sub(kept).max(1));
         }
-        Ok(words)
+        Ok(reported)
     }
 
-    async fn ask_ready(&self, id: &NodeId, limit: Duration) -> std::result::Result<(), String> {
+    async fn probe_ready(&self, id: &NodeId, limit: Duration) -> std::result::Result<(), String> {
         let ready = &self.description.server.ready.0;
         if ready.is_empty() {
-            return self.words(id, limit).await.map(drop);
+            return self.fetch_status(id, limit).await.map(drop);
         }
         let names = self.deployment.on(id).map_err(|error| error.to_string())?;
-        for ask in ready {
-            self.ask(ask, &names, limit).await?;
+        for request in ready {
+            self.send_checked(request, &names, limit).await?;
         }
         Ok(())
     }
@@ -119,8 +126,8 @@ impl Described {
     /// Returns the server that claims leadership in the highest term. As a side effect, records the ids of the servers.
     pub(super) async fn leader(&self, env: &dyn Environment) -> Option<NodeId> {
         let leading = env.nodes().iter().map(|node| async move {
-            let words = self.words(node.id(), ASK_LIMIT).await.ok()?;
-            let status = self.deployment.translate(node.id(), words);
+            let reported = self.fetch_status(node.id(), POLL_TIMEOUT).await.ok()?;
+            let status = self.deployment.translate(node.id(), reported);
             (status.role == "leader").then(|| (status.term, node.id().clone()))
         });
         let leading = join_all(leading).await.into_iter().flatten().rev();
@@ -131,24 +138,24 @@ impl Described {
     pub(super) async fn why_not_ready(&self, env: &dyn Environment) -> Option<String> {
         let present = self.deployment.present(env);
         let ids = || present.iter();
-        let answers = join_all(ids().map(|id| self.ask_ready(id, ASK_LIMIT))).await;
+        let responses = join_all(ids().map(|id| self.probe_ready(id, POLL_TIMEOUT))).await;
         ids()
-            .zip(answers)
-            .find_map(|(id, answer)| Some(format!("{id}: {}", answer.err()?)))
+            .zip(responses)
+            .find_map(|(id, response)| Some(format!("{id}: {}", response.err()?)))
     }
 }
 
 #[async_trait]
 impl Monitor for Described {
     async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        match self.words(id, limit).await {
-            Ok(words) => Ok(self.deployment.translate(id, words)),
+        match self.fetch_status(id, limit).await {
+            Ok(reported) => Ok(self.deployment.translate(id, reported)),
             Err(error) => Err(self.processes.no_status(id, error).await),
         }
     }
 
     async fn check_ready(&self, id: &NodeId, limit: Duration) -> Result<()> {
-        self.ask_ready(id, limit).await.map_err(Error::Failed)
+        self.probe_ready(id, limit).await.map_err(Error::Failed)
     }
 
     fn tells_log_start(&self) -> bool {
@@ -192,23 +199,29 @@ impl Admin for Described {
     }
 
     async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
-        let Some(ask) = &self.description.server.transfer else {
-            return Err(self.can_t("transfer leadership"));
+        let Some(request) = &self.description.server.transfer else {
+            return Err(self.unsupported_error("transfer leadership"));
         };
         let env = self.deployment.env()?;
         let leader = self.leader(env.as_ref()).await;
         let leader = leader.ok_or_else(|| Error::Failed("there is no leader".into()))?;
         let mut ids = env.nodes().iter().map(|node| node.id());
-        let heir = to.or(ids.find(|id| **id != leader)).cloned();
-        let names = self.deployment.on(&leader)?.with_target(heir);
-        let said = |why: String| format!("{leader} did not transfer leadership: {why}");
-        match self.send(ask, &names, &names, limit).await {
-            Ok(answer) if ask.done(&answer, &names) => Ok(None),
-            Ok(answer) if ask.fail.0.iter().any(|fail| fail.hold(&answer, &names)) => {
-                Ok(Some(said(answer.in_short())))
+        let successor = to.or(ids.find(|id| **id != leader)).cloned();
+        let names = self.deployment.on(&leader)?.with_target(successor);
+        let describe_failure = |why: String| format!("{leader} did not transfer leadership: {why}");
+        match self.send(request, &names, &names, limit).await {
+            Ok(response) if request.done(&response, &names) => Ok(None),
+            Ok(response)
+                if request
+                    .fail
+                    .0
+                    .iter()
+                    .any(|fail| fail.hold(&response, &names)) =>
+            {
+                Ok(Some(describe_failure(response.in_short())))
             }
-            Ok(answer) => Err(Error::Failed(said(answer.in_short()))),
-            Err(why) => Err(Error::Failed(said(why))),
+            Ok(response) => Err(Error::Failed(describe_failure(response.in_short()))),
+            Err(why) => Err(Error::Failed(describe_failure(why))),
         }
     }
 

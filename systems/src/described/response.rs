@@ -24,7 +24,7 @@ use std::sync::OnceLock;
 use wildmatch::WildMatchPattern;
 
 /// Maximum number of characters of a response to quote in an error.
-const SHOWN: usize = 120;
+const MAX_QUOTED_CHARS: usize = 120;
 
 #[derive(Clone, Debug, Default)]
 pub struct ServerAnswer {
@@ -40,13 +40,13 @@ pub struct ServerAnswer {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Place {
     /// The selector as written in the description.
-    written: String,
-    part: Part,
-    readings: Vec<Reading>,
+    expression: String,
+    part: Source,
+    filters: Vec<Filter>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Part {
+enum Source {
     Status,
     Text,
     Error,
@@ -56,18 +56,18 @@ enum Part {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reading {
+enum Filter {
     Unbase64,
     Json,
     Words,
     OrZero,
 }
 
-const READINGS: [(&str, Reading); 4] = [
-    ("unbase64", Reading::Unbase64),
-    ("json", Reading::Json),
-    ("words", Reading::Words),
-    ("or-zero", Reading::OrZero),
+const FILTERS: [(&str, Filter); 4] = [
+    ("unbase64", Filter::Unbase64),
+    ("json", Filter::Json),
+    ("words", Filter::Words),
+    ("or-zero", Filter::OrZero),
 ];
 
 /// Conditions on a response. Each selector must match one of its patterns, where `None` matches a missing value.
@@ -107,7 +107,7 @@ impl ServerAnswer {
     /// Returns a short summary for error reasons and logs.
     pub fn in_short(&self) -> String {
         let text = self.text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let mut shown: String = text.chars().take(SHOWN).collect();
+        let mut shown: String = text.chars().take(MAX_QUOTED_CHARS).collect();
         if shown.len() < text.len() {
             shown.push_str("...");
         }
@@ -131,29 +131,29 @@ pub fn plain(value: &Value) -> Option<Cow<'_, str>> {
 
 impl Place {
     /// Returns the selected value, or null if there is none. Fails if a filter cannot decode it.
-    pub fn read(&self, answer: &ServerAnswer) -> Result<Value, String> {
+    pub fn read(&self, response: &ServerAnswer) -> Result<Value, String> {
         let found = match &self.part {
-            Part::Status => answer.status.map_or(Value::Null, Value::from),
-            Part::Text => answer.text.as_str().into(),
-            Part::Error => answer.error.as_deref().map_or(Value::Null, |error| {
+            Source::Status => response.status.map_or(Value::Null, Value::from),
+            Source::Text => response.text.as_str().into(),
+            Source::Error => response.error.as_deref().map_or(Value::Null, |error| {
                 error.split_whitespace().next().unwrap_or_default().into()
             }),
-            Part::Json(path) => answer.json().map_or(Value::Null, |json| walk(json, path)),
-            Part::Field(name) => field(&answer.text, name).map_or(Value::Null, Value::from),
-            Part::Metric(name) => metric(&answer.text, name).map_or(Value::Null, Value::from),
+            Source::Json(path) => response.json().map_or(Value::Null, |json| walk(json, path)),
+            Source::Field(name) => field(&response.text, name).map_or(Value::Null, Value::from),
+            Source::Metric(name) => metric(&response.text, name).map_or(Value::Null, Value::from),
         };
-        let mut readings = self.readings.iter();
-        readings.try_fold(found, |value, reading| reading.of(value))
+        let mut filters = self.filters.iter();
+        filters.try_fold(found, |value, filter| filter.apply(value))
     }
 
     /// Returns the selected value as a string.
-    pub fn text(&self, answer: &ServerAnswer) -> Option<String> {
-        plain(&self.read(answer).ok()?).map(Cow::into_owned)
+    pub fn text(&self, response: &ServerAnswer) -> Option<String> {
+        plain(&self.read(response).ok()?).map(Cow::into_owned)
     }
 
     /// Returns the selected value as an integer.
-    pub fn number(&self, answer: &ServerAnswer) -> Option<u64> {
-        let value = self.read(answer).ok()?;
+    pub fn number(&self, response: &ServerAnswer) -> Option<u64> {
+        let value = self.read(response).ok()?;
         value
             .as_u64()
             .or_else(|| value.as_f64().map(|number| number as u64))
@@ -161,27 +161,27 @@ impl Place {
     }
 }
 
-impl Reading {
-    fn of(self, value: Value) -> Result<Value, String> {
+impl Filter {
+    fn apply(self, value: Value) -> Result<Value, String> {
         if let Value::Array(items) = value {
-            let read = items.into_iter().map(|item| self.of(item));
+            let read = items.into_iter().map(|item| self.apply(item));
             return read.collect::<Result<_, _>>().map(Value::Array);
         }
         let Some(text) = plain(&value) else {
-            return Ok((self == Reading::OrZero).then_some(0).into());
+            return Ok((self == Filter::OrZero).then_some(0).into());
         };
         match self {
-            Reading::OrZero => Ok(value),
-            Reading::Unbase64 => {
+            Filter::OrZero => Ok(value),
+            Filter::Unbase64 => {
                 let bytes = STANDARD.decode(text.as_bytes());
                 let text = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
                 text.map(Value::String)
                     .ok_or_else(|| format!("{value} is not base64-encoded UTF-8"))
             }
-            Reading::Json => {
+            Filter::Json => {
                 serde_json::from_str(&text).map_err(|error| format!("{value} is not JSON: {error}"))
             }
-            Reading::Words => Ok(text
+            Filter::Words => Ok(text
                 .split(|c: char| c.is_whitespace() || c == ',')
                 .filter(|word| !word.is_empty())
                 .collect()),
@@ -239,14 +239,14 @@ impl FromStr for Place {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut parts = text.split('|').map(str::trim);
         let part = match parts.next().unwrap_or_default() {
-            "status" => Part::Status,
-            "text" => Part::Text,
-            "error" => Part::Error,
-            "json" => Part::Json(Vec::new()),
+            "status" => Source::Status,
+            "text" => Source::Text,
+            "error" => Source::Error,
+            "json" => Source::Json(Vec::new()),
             other => match other.split_once('.') {
-                Some(("json", path)) => Part::Json(path.split('.').map(str::to_owned).collect()),
-                Some(("field", name)) => Part::Field(name.to_owned()),
-                Some(("metric", name)) => Part::Metric(name.to_owned()),
+                Some(("json", path)) => Source::Json(path.split('.').map(str::to_owned).collect()),
+                Some(("field", name)) => Source::Field(name.to_owned()),
+                Some(("metric", name)) => Source::Metric(name.to_owned()),
                 _ => {
                     return Err(format!(
                         "`{text}` is not a response selector; use status, text, error, json.PATH, field.NAME or \
@@ -255,11 +255,11 @@ impl FromStr for Place {
                 }
             },
         };
-        let readings = look_up(parts, "reading", &READINGS);
+        let filters = look_up(parts, "filter", &FILTERS);
         Ok(Self {
-            written: text.to_owned(),
+            expression: text.to_owned(),
             part,
-            readings: readings.map_err(|unknown| format!("`{text}`: {unknown}"))?,
+            filters: filters.map_err(|unknown| format!("`{text}`: {unknown}"))?,
         })
     }
 }
@@ -276,32 +276,32 @@ impl Conditions {
     }
 
     /// Returns whether all conditions hold. A pattern may use selectors on the same response as placeholders.
-    pub fn hold(&self, answer: &ServerAnswer, names: &dyn Names) -> bool {
-        self.first_unmet(answer, names).is_none()
+    pub fn hold(&self, response: &ServerAnswer, names: &dyn Names) -> bool {
+        self.first_unmet(response, names).is_none()
     }
 
     /// Describes the first condition that does not hold.
-    pub fn unmet(&self, answer: &ServerAnswer, names: &dyn Names) -> Option<String> {
-        let (place, wanted) = self.first_unmet(answer, names)?;
-        let names = with_answer(answer, names);
+    pub fn unmet(&self, response: &ServerAnswer, names: &dyn Names) -> Option<String> {
+        let (selector, wanted) = self.first_unmet(response, names)?;
+        let names = with_selectors(response, names);
         let shown = |text: Option<String>| match text {
-            Some(text) => format!("`{}`", text::shown::short(&text, SHOWN)),
+            Some(text) => format!("`{}`", text::shown::short(&text, MAX_QUOTED_CHARS)),
             None => "nothing".to_owned(),
         };
         let wanted = wanted.iter().map(|text| text.as_ref()?.fill(&names).ok());
         let wanted = Vec::from_iter(wanted.map(shown)).join(" or ");
-        let found = shown(place.text(answer));
-        Some(format!("{} is {found}, not {wanted}", place.written))
+        let found = shown(selector.text(response));
+        Some(format!("{} is {found}, not {wanted}", selector.expression))
     }
 
     fn first_unmet(
         &self,
-        answer: &ServerAnswer,
+        response: &ServerAnswer,
         names: &dyn Names,
     ) -> Option<&(Place, Vec<Option<Template>>)> {
-        let names = with_answer(answer, names);
-        self.0.iter().find(|(place, wanted)| {
-            let Ok(found) = place.read(answer) else {
+        let names = with_selectors(response, names);
+        self.0.iter().find(|(selector, wanted)| {
+            let Ok(found) = selector.read(response) else {
                 return true;
             };
             let found = plain(&found);
@@ -323,11 +323,11 @@ fn matches(wanted: &str, found: &str) -> bool {
 }
 
 /// Resolves placeholders with `names`, and otherwise as selectors on the response.
-fn with_answer(answer: &ServerAnswer, names: &dyn Names) -> impl Names {
+fn with_selectors(response: &ServerAnswer, names: &dyn Names) -> impl Names {
     move |name: &Name| {
         names
             .owned(name)
-            .or_else(|| name.name.parse::<Place>().ok()?.text(answer))
+            .or_else(|| name.name.parse::<Place>().ok()?.text(response))
     }
 }
 
@@ -340,8 +340,8 @@ impl<'de> Deserialize<'de> for Place {
 
 impl<'de> Deserialize<'de> for Conditions {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Places;
-        impl<'de> Visitor<'de> for Places {
+        struct ConditionsVisitor;
+        impl<'de> Visitor<'de> for ConditionsVisitor {
             type Value = Conditions;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -352,21 +352,21 @@ impl<'de> Deserialize<'de> for Conditions {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Conditions, A::Error> {
                 let mut all = Vec::new();
-                while let Some(place) = map.next_key::<Place>()? {
-                    let Wanted(wanted) = map.next_value()?;
-                    all.push((place, wanted));
+                while let Some(selector) = map.next_key::<Place>()? {
+                    let Patterns(wanted) = map.next_value()?;
+                    all.push((selector, wanted));
                 }
                 Ok(Conditions(all))
             }
         }
-        deserializer.deserialize_map(Places)
+        deserializer.deserialize_map(ConditionsVisitor)
     }
 }
 
 /// One pattern or a list of them. Null matches a missing value.
-struct Wanted(Vec<Option<Template>>);
+struct Patterns(Vec<Option<Template>>);
 
-impl<'de> Deserialize<'de> for Wanted {
+impl<'de> Deserialize<'de> for Patterns {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let one = |value: &serde_yaml::Value| match value {
             serde_yaml::Value::Null => Ok(None),
@@ -385,66 +385,66 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    struct Nobody;
+    struct NoPlaceholders;
 
-    impl Names for Nobody {
+    impl Names for NoPlaceholders {
         fn value(&self, _name: &Name) -> Option<Cow<'_, str>> {
             None
         }
     }
 
-    fn read(answer: &ServerAnswer, place: &str) -> Value {
-        place.parse::<Place>().unwrap().read(answer).unwrap()
+    fn read(response: &ServerAnswer, selector: &str) -> Value {
+        selector.parse::<Place>().unwrap().read(response).unwrap()
     }
 
-    fn holds(answer: &ServerAnswer, conditions: &str) -> bool {
+    fn holds(response: &ServerAnswer, conditions: &str) -> bool {
         let conditions: Conditions = serde_yaml::from_str(conditions).unwrap();
-        conditions.hold(answer, &Nobody)
+        conditions.hold(response, &NoPlaceholders)
     }
 
     #[test]
     fn parts_of_json_are_found_by_their_path() {
         let text = r#"{"kvs": [{"value": "NQ=="}, {"value": "Nw=="}], "header": {"id": "12"}}"#;
-        let answer = ServerAnswer::of_text(Some(200), text.into());
-        assert_eq!(read(&answer, "status"), 200);
-        assert_eq!(read(&answer, "json.header.id"), "12");
-        assert_eq!(read(&answer, "json.kvs.1.value|unbase64"), "7");
+        let response = ServerAnswer::of_text(Some(200), text.into());
+        assert_eq!(read(&response, "status"), 200);
+        assert_eq!(read(&response, "json.header.id"), "12");
+        assert_eq!(read(&response, "json.kvs.1.value|unbase64"), "7");
         assert_eq!(
-            read(&answer, "json.kvs.*.value|unbase64"),
+            read(&response, "json.kvs.*.value|unbase64"),
             json!(["5", "7"])
         );
-        assert_eq!(read(&answer, "json.kvs.2.value|unbase64"), Value::Null);
-        assert_eq!(read(&answer, "json.kvs.value=Nw==.value"), "Nw==");
-        assert_eq!(read(&answer, "json.kvs.value=x.value"), Value::Null);
-        let place: Place = "json.header.id|unbase64".parse().unwrap();
-        assert!(place.read(&answer).unwrap_err().contains("base64"));
+        assert_eq!(read(&response, "json.kvs.2.value|unbase64"), Value::Null);
+        assert_eq!(read(&response, "json.kvs.value=Nw==.value"), "Nw==");
+        assert_eq!(read(&response, "json.kvs.value=x.value"), Value::Null);
+        let selector: Place = "json.header.id|unbase64".parse().unwrap();
+        assert!(selector.read(&response).unwrap_err().contains("base64"));
     }
 
     #[test]
     fn lines_and_metrics_are_found_by_their_names() {
         let text = "# HELP sent images\nrole:master\nMode: leader\nsent{to=\"a\"} 2\nsent{to=\"b\"} 3\nsent_all 9\nup 1 17";
-        let answer = ServerAnswer::of_text(None, text.into());
-        assert_eq!(read(&answer, "field.role"), "master");
-        assert_eq!(read(&answer, "field.Mode"), "leader");
-        assert_eq!(read(&answer, "metric.sent"), 5.0);
-        assert_eq!(read(&answer, "metric.up"), 1.0);
-        assert_eq!(read(&answer, "metric.down"), Value::Null);
+        let response = ServerAnswer::of_text(None, text.into());
+        assert_eq!(read(&response, "field.role"), "master");
+        assert_eq!(read(&response, "field.Mode"), "leader");
+        assert_eq!(read(&response, "metric.sent"), 5.0);
+        assert_eq!(read(&response, "metric.up"), 1.0);
+        assert_eq!(read(&response, "metric.down"), Value::Null);
         let list = ServerAnswer::of_text(None, "1 2,3".into());
         assert_eq!(read(&list, "text|words"), json!(["1", "2", "3"]));
     }
 
     #[test]
-    fn conditions_compare_texts_whatever_their_type() {
+    fn conditions_compare_values_as_strings() {
         let text = r#"{"leader": "12", "member": 12, "ok": true}"#;
-        let answer = ServerAnswer::of_text(Some(200), text.into());
-        assert!(holds(&answer, "{status: 200, json.ok: true}"));
-        assert!(holds(&answer, "{status: [204, 200]}"));
-        assert!(!holds(&answer, "{status: [204, 404]}"));
-        assert!(holds(&answer, "{json.member: '{json.leader}'}"));
-        assert!(holds(&answer, "{json.error: null}"));
-        assert!(!holds(&answer, "{json.leader: null}"));
-        assert!(holds(&answer, "{json.leader: '*'}"));
-        assert!(!holds(&answer, "{json.error: '*'}"));
+        let response = ServerAnswer::of_text(Some(200), text.into());
+        assert!(holds(&response, "{status: 200, json.ok: true}"));
+        assert!(holds(&response, "{status: [204, 200]}"));
+        assert!(!holds(&response, "{status: [204, 404]}"));
+        assert!(holds(&response, "{json.member: '{json.leader}'}"));
+        assert!(holds(&response, "{json.error: null}"));
+        assert!(!holds(&response, "{json.leader: null}"));
+        assert!(holds(&response, "{json.leader: '*'}"));
+        assert!(!holds(&response, "{json.error: '*'}"));
         for (wanted, fits) in [
             ("a*", true),
             ("*b*d", true),
@@ -454,11 +454,11 @@ mod tests {
         ] {
             assert_eq!(matches(wanted, "abcd"), fits, "{wanted}");
         }
-        assert!(!holds(&answer, "{json.error: '{json.nobody}'}"));
+        assert!(!holds(&response, "{json.error: '{json.nobody}'}"));
     }
 
     #[test]
-    fn a_place_that_can_t_be_is_refused_with_those_that_can() {
+    fn an_invalid_selector_is_rejected_with_the_valid_ones() {
         let error = "body.value".parse::<Place>().unwrap_err();
         assert!(error.contains("json.PATH"), "{error}");
         let error = "text|base64".parse::<Place>().unwrap_err();

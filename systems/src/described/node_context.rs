@@ -1,10 +1,10 @@
 //! One node of a described system: resolves placeholders for it, and builds the command of its server.
 
-use super::answer::ServerAnswer;
 use super::deployment::Deployment;
 use super::description::{Addresses, Of, User};
 use super::nodes;
 use super::programs::{find, search_path};
+use super::response::ServerAnswer;
 use super::template::{Name, Names, Template};
 use crate::maelstrom;
 use crate::{Error, Result, data_folder};
@@ -17,20 +17,20 @@ use std::time::{Duration, Instant};
 use testbed::{Environment, Node, NodeId, Program};
 
 /// How long a status response with counters is cached.
-const RECENT: Duration = Duration::from_secs(1);
+const STATUS_CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// Makes the process ids of a namespace start at the first argument, and then drops the capability to do so. Otherwise
 /// every start would count from 1, and the PID file of a killed server would name a process of the next start.
 /// PostgreSQL then assumes that another server is using its data, and refuses to start.
-const NUMBERED: &str = "{ echo \"$0\" > /proc/sys/kernel/ns_last_pid; } 2>/dev/null; \
+const SET_FIRST_PID: &str = "{ echo \"$0\" > /proc/sys/kernel/ns_last_pid; } 2>/dev/null; \
                         exec setpriv --inh-caps=-all --ambient-caps=-all -- \"$@\"";
-const FIRST_NUMBER: u64 = 1_000;
+const MIN_FIRST_PID: u64 = 1_000;
 /// Size of the range of first process ids, which must stay below 32,768, the kernel's default `pid_max`.
-const NUMBERS: u64 = 30_000;
+const FIRST_PID_RANGE: u64 = 30_000;
 
 /// A node together with the values of its placeholders.
 #[derive(Clone)]
-pub struct OnNode {
+pub struct NodeContext {
     pub(super) deployment: Deployment,
     pub(super) env: Arc<dyn Environment>,
     pub(super) node: Arc<dyn Node>,
@@ -42,7 +42,7 @@ pub struct OnNode {
     pub(super) values: BTreeMap<&'static str, String>,
 }
 
-impl OnNode {
+impl NodeContext {
     pub fn node(&self) -> &Arc<dyn Node> {
         &self.node
     }
@@ -62,24 +62,28 @@ impl OnNode {
             .collect()
     }
 
-    /// Returns the cached response to the status request at this index, unless it is older than [`RECENT`].
-    pub fn recent(&self, question: usize) -> Option<Arc<ServerAnswer>> {
+    /// Returns the cached response to the status request at this index, unless it is older than [`STATUS_CACHE_TTL`].
+    pub fn cached_status(&self, request_index: usize) -> Option<Arc<ServerAnswer>> {
         let state = self.deployment.state.lock();
-        let (at, answer) = state.answers.get(&(self.node.id().clone(), question))?;
-        (at.elapsed() < RECENT).then(|| Arc::clone(answer))
+        let (at, response) = state
+            .cached_responses
+            .get(&(self.node.id().clone(), request_index))?;
+        (at.elapsed() < STATUS_CACHE_TTL).then(|| Arc::clone(response))
     }
 
-    pub fn keep(&self, question: usize, answer: ServerAnswer) -> Arc<ServerAnswer> {
-        let (asked, answer) = ((self.node.id().clone(), question), Arc::new(answer));
-        let answers = &mut self.deployment.state.lock().answers;
-        answers.insert(asked, (Instant::now(), answer.clone()));
-        answer
+    pub fn cache_status(&self, request_index: usize, response: ServerAnswer) -> Arc<ServerAnswer> {
+        let (key, response) = ((self.node.id().clone(), request_index), Arc::new(response));
+        let cached_responses = &mut self.deployment.state.lock().cached_responses;
+        cached_responses.insert(key, (Instant::now(), response.clone()));
+        response
     }
 
     /// Clears the node's cached status responses. Call this when its server is restarted.
-    pub fn forget_answers(&self) {
+    pub fn clear_cached_responses(&self) {
         let mut state = self.deployment.state.lock();
-        state.answers.retain(|(node, _), _| node != self.node.id());
+        state
+            .cached_responses
+            .retain(|(node, _), _| node != self.node.id());
     }
 
     /// Sets the node that `{target}` refers to.
@@ -100,16 +104,16 @@ impl OnNode {
         })
     }
 
-    pub(super) fn words(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
-        words.iter().map(|word| self.fill(word, field)).collect()
+    pub(super) fn fill_all(&self, argv: &[Template], field: &str) -> Result<Vec<String>> {
+        argv.iter().map(|word| self.fill(word, field)).collect()
     }
 
     /// Expands a command, giving files next to the description their absolute paths. A file of the same name in the
     /// node's directory takes precedence. The second mention of a file stays relative, so that it is created there:
     /// `[cp, a.conf, a.conf]`.
-    pub(super) fn command(&self, words: &[Template], field: &str) -> Result<Vec<String>> {
+    pub(super) fn command(&self, argv: &[Template], field: &str) -> Result<Vec<String>> {
         let mut command: Vec<String> = Vec::new();
-        for word in self.words(words, field)? {
+        for word in self.fill_all(argv, field)? {
             let is_installed = command.is_empty() && !word.contains('/');
             let file = self
                 .beside(&word)
@@ -130,8 +134,8 @@ impl OnNode {
         let server = &self.deployment.description.server;
         for (path, text) in &server.files {
             let path = self.node.dir().join(path);
-            if let Some(folder) = path.parent() {
-                self.node.make_folder(folder).await?;
+            if let Some(dir) = path.parent() {
+                self.node.make_folder(dir).await?;
             }
             let text = self.fill(text, "server.files")?;
             self.node.write(&path, text.as_bytes()).await?;
@@ -140,16 +144,16 @@ impl OnNode {
         if installation.image.is_some() {
             // Entering the image for the first time may copy files, which must not count toward the server's startup
             // time.
-            self.run_outside(&self.placed(Vec::new(), None)?, "enter the image")
+            self.run_on_host(&self.in_context(Vec::new(), None)?, "enter the image")
                 .await?;
         }
         for command in &server.prepare {
-            let words = self.command(command, "server.prepare")?;
-            self.run(&words).await?;
+            let argv = self.command(command, "server.prepare")?;
+            self.run(&argv).await?;
         }
         if installation.elsewhere {
             // The machine may be reset, and will not be prepared again.
-            self.run_outside(&["sync", "-f", "."].map(str::to_owned), "sync")
+            self.run_on_host(&["sync", "-f", "."].map(str::to_owned), "sync")
                 .await?;
         }
         Ok(())
@@ -164,15 +168,17 @@ impl OnNode {
         let mut path = PathBuf::from(args.remove(0));
         if description.maelstrom.is_some() {
             args.insert(0, path.display().to_string());
-            args.splice(0..0, self.on_the_network());
-            let brought = self.deployment.installation.brought(self.node.id());
-            path = brought.shakedown.unwrap_or(maelstrom::CARRIED.1.into());
+            args.splice(0..0, self.maelstrom_prefix());
+            let remote_paths = self.deployment.installation.remote_paths(self.node.id());
+            path = remote_paths
+                .shakedown
+                .unwrap_or(maelstrom::CARRIED.1.into());
         }
         if !server.helpers.is_empty() {
             let mut script = String::new();
             for (name, command) in &server.helpers {
-                let words = self.placed(self.command(command, "server.helpers")?, None)?;
-                script += &super::helpers::keep(self.node.dir(), name, &words);
+                let argv = self.in_context(self.command(command, "server.helpers")?, None)?;
+                script += &super::helpers::keep(self.node.dir(), name, &argv);
             }
             script += r#"exec "$0" "$@""#;
             let shell = ["-c".to_owned(), script, path.display().to_string()];
@@ -188,17 +194,17 @@ impl OnNode {
     }
 
     /// Returns the command prefix that connects a Maelstrom program to its peers.
-    fn on_the_network(&self) -> Vec<String> {
+    fn maelstrom_prefix(&self) -> Vec<String> {
         let own = SocketAddr::new(self.node.addr(), maelstrom::PORT);
-        let mut words = vec![maelstrom::CARRIED.0.to_owned()];
-        words.extend([self.node.id().to_string(), own.to_string()]);
+        let mut argv = vec![maelstrom::CARRIED.0.to_owned()];
+        argv.extend([self.node.id().to_string(), own.to_string()]);
         let nodes = self.env.nodes().iter();
         for peer in nodes.filter(|peer| peer.id() != self.node.id()) {
             let route = self.route(peer.as_ref(), maelstrom::PORT);
-            words.extend(["--peer".to_owned(), format!("{}={route}", peer.id())]);
+            argv.extend(["--peer".to_owned(), format!("{}={route}", peer.id())]);
         }
-        words.push("--".into());
-        words
+        argv.push("--".into());
+        argv
     }
 
     /// Returns the command, variables and mounts of this node's server.
@@ -243,11 +249,11 @@ impl OnNode {
             let path = program.path.display().to_string();
             let namespaces = "--user --map-user=1000 --map-group=1000 --pid --fork --kill-child --mount-proc --keep-caps --";
             let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-            let first = FIRST_NUMBER + since.as_millis() as u64 % NUMBERS;
+            let first = MIN_FIRST_PID + since.as_millis() as u64 % FIRST_PID_RANGE;
             let first = first.to_string();
-            let numbered = ["/bin/sh", "-c", NUMBERED, &first, &path];
-            let words = namespaces.split(' ').chain(numbered);
-            program.args = words.map(str::to_owned).chain(program.args).collect();
+            let numbered = ["/bin/sh", "-c", SET_FIRST_PID, &first, &path];
+            let argv = namespaces.split(' ').chain(numbered);
+            program.args = argv.map(str::to_owned).chain(program.args).collect();
             program.path = find("unshare", Path::new("/"), &[])
                 .filter(|_| !installation.elsewhere)
                 .unwrap_or_else(|| "/usr/bin/unshare".into());
@@ -263,11 +269,11 @@ impl OnNode {
             state.wiped.insert(id.clone());
             state.prepared.remove(id);
         }
-        let folder = data_folder(self.node.as_ref());
+        let dir = data_folder(self.node.as_ref());
         let changes = self.node.dir().join(testbed::container::STATE);
         self.node.remove_folder(&changes).await?;
-        self.node.remove_folder(&folder).await?;
-        Ok(self.node.make_folder(&folder).await?)
+        self.node.remove_folder(&dir).await?;
+        Ok(self.node.make_folder(&dir).await?)
     }
 
     /// Expands a placeholder that is defined in `server.texts` or `server.lists`.
@@ -330,7 +336,7 @@ impl OnNode {
     }
 }
 
-impl Names for OnNode {
+impl Names for NodeContext {
     fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
         let path = |path: PathBuf| Cow::Owned(path.display().to_string());
         let dir = || self.node.dir().to_owned();
@@ -361,7 +367,7 @@ impl Names for OnNode {
             ("here" | "shared", None) if self.deployment.description.defines(&name.name) => {
                 self.text(&name.name)?.into()
             }
-            ("here", None) => path(self.there(&self.deployment.description.folder)),
+            ("here", None) => path(self.path_on_node(&self.deployment.description.folder)),
             ("shared", None) => path(crate::shared_folder(self.node.as_ref())),
             ("run", None) => self.deployment.state.lock().run.clone().into(),
             ("state", None) => {

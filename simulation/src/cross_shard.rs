@@ -11,33 +11,33 @@ use strata::types::ShardId;
 /// The first ticket of cross-shard requests. Client tickets are lower.
 pub const TICKETS: Ticket = 1 << 62;
 /// The start of the ticket range for admin requests.
-pub const OTHERS: Ticket = 1 << 63;
+pub const ADMIN_TICKETS: Ticket = 1 << 63;
 const KEY: &str = "purse";
 const BALANCE: i64 = 1_000;
 
 /// One account in each shard.
-pub struct Purses {
+pub struct CrossShardTransfers {
     /// Whether each shard's account is known to exist.
     open: Vec<bool>,
     opening: BTreeMap<Ticket, ShardId>,
-    asked: u64,
+    requested: u64,
     pub moved: u64,
 }
 
-impl Purses {
+impl CrossShardTransfers {
     pub fn new(shards: u16) -> Self {
         Self {
             open: vec![false; shards.into()],
             opening: BTreeMap::new(),
-            asked: 0,
+            requested: 0,
             moved: 0,
         }
     }
 
     /// Returns the next request and its shard. Transfers begin only when all accounts are open.
     pub fn ask(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (Ticket, ShardId, KvOp) {
-        self.asked += 1;
-        let ticket = TICKETS + self.asked;
+        self.requested += 1;
+        let ticket = TICKETS + self.requested;
         if let Some(closed) = self.open.iter().position(|open| !open) {
             let shard = ShardId(closed as u16);
             self.opening.insert(ticket, shard);

@@ -10,25 +10,25 @@ use checker::{Budget, Checker, Event, History, Key, Mop, Op, Verdict, Watch};
 use std::collections::BTreeMap;
 
 /// Returns the checkers of a model from [`checker::checkers_for`].
-pub(crate) fn of(model: &str) -> Vec<Box<dyn Checker>> {
+pub(crate) fn for_model(model: &str) -> Vec<Box<dyn Checker>> {
     match checker::checkers_for(model) {
         // The `stats` check runs once for the whole run.
         Ok(checkers) => checkers
             .into_iter()
             .filter(|checker| checker.name() != "stats")
             .collect(),
-        Err(_) => vec![Box::new(Nobody {
+        Err(_) => vec![Box::new(UnknownModel {
             model: model.to_owned(),
         })],
     }
 }
 
 /// Stands in for the checker of an unknown model, so that an unchecked history is never reported as valid.
-struct Nobody {
+struct UnknownModel {
     model: String,
 }
 
-impl Checker for Nobody {
+impl Checker for UnknownModel {
     fn name(&self) -> &'static str {
         "nobody"
     }
@@ -79,7 +79,7 @@ impl Scoped {
     }
 
     /// Returns the checker's sequential model. Panics if it has none.
-    fn whole(&self) -> &dyn Sequential {
+    fn model_object(&self) -> &dyn Sequential {
         self.checker
             .object()
             .expect("only used as a model if the checker has one")
@@ -88,19 +88,19 @@ impl Scoped {
 
 impl Sequential for Scoped {
     fn owns(&self, op: &Op) -> bool {
-        concerns(op, &self.blocks) && self.whole().owns(op)
+        concerns(op, &self.blocks) && self.model_object().owns(op)
     }
 
     fn partition(&self, op: &Op) -> Option<Key> {
-        self.whole().partition(op)
+        self.model_object().partition(op)
     }
 
     fn refute(&self, operations: &[Operation<'_>], limits: Limits) -> Refutation {
-        self.whole().refute(operations, limits)
+        self.model_object().refute(operations, limits)
     }
 
     fn frontier(&self, operations: &[Operation<'_>], culprit: usize) -> Option<Frontier> {
-        self.whole().frontier(operations, culprit)
+        self.model_object().frontier(operations, culprit)
     }
 }
 
@@ -241,24 +241,24 @@ mod tests {
     }
 
     #[test]
-    fn objects_are_shown_one_by_one_and_the_worst_verdict_counts() {
+    fn objects_are_checked_separately_and_the_worst_verdict_wins() {
         let checker = OneByOne {
             kind: MULTI_REGISTER,
             checker: Box::new(Narrow),
         };
-        let judge = |keys: &[i64]| checker.check(&history(keys), Budget::default());
+        let check = |keys: &[i64]| checker.check(&history(keys), Budget::default());
         // Each object has three keys.
-        let verdict = judge(&[0, 3, 2, 7, 5]);
+        let verdict = check(&[0, 3, 2, 7, 5]);
         assert_eq!(verdict.valid, Validity::Valid);
         assert_eq!(verdict.details["objects"], 3);
-        let verdict = judge(&[0, 3, 4, 5]);
+        let verdict = check(&[0, 3, 4, 5]);
         assert_eq!(verdict.valid, Validity::Invalid);
         assert_eq!(verdict.reason, "[Some(1), Some(1), Some(1)]");
     }
 
     #[test]
-    fn a_model_that_nobody_knows_makes_a_history_unknown() {
-        let checkers = of("dreams");
+    fn an_unknown_model_gives_an_unknown_verdict() {
+        let checkers = for_model("dreams");
         let verdict = checkers[0].check(&History::default(), Budget::default());
         assert_eq!(verdict.valid, Validity::Unknown);
         assert_eq!(verdict.reason, "no checker knows the model dreams");

@@ -49,7 +49,7 @@ impl Generator for Drain {
     }
 
     fn observe(&mut self, event: &Event) {
-        let Some(mut source) = self.0.ended(event) else {
+        let Some(mut source) = self.0.completed(event) else {
             return;
         };
         let mut pause = Duration::ZERO;
@@ -70,7 +70,7 @@ impl Generator for Drain {
             }
         }
         if source.empty < EMPTY_TWICE && source.tries > 0 {
-            self.0.again(event, pause, source);
+            self.0.retry(event, pause, source);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Adapts a node's commands and paths to where it runs: inside or outside an image, locally or remotely.
 
 use super::installation::container_of;
-use super::on_node::OnNode;
+use super::node_context::NodeContext;
 use super::programs;
 use crate::{Result, data_folder};
 use std::collections::BTreeMap;
@@ -11,17 +11,17 @@ use testbed::container::Mount;
 use testbed::remote::requirements::set_path;
 
 /// Timeout for a blocking read of a remote file.
-const GLANCE: Duration = Duration::from_secs(2);
-const GLANCE_BYTES: u64 = 64 << 10;
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_READ_BYTES: u64 = 64 << 10;
 
-impl OnNode {
+impl NodeContext {
     /// Returns the path on this node of a file that belongs to the description.
-    pub(super) fn there(&self, path: &Path) -> PathBuf {
+    pub(super) fn path_on_node(&self, path: &Path) -> PathBuf {
         let installation = &self.deployment.installation;
         if installation.is_this_machine() {
             return path.to_owned();
         }
-        let top = installation.brought(self.node.id()).files;
+        let top = installation.remote_paths(self.node.id()).files;
         programs::join(
             &top.unwrap_or("/".into()),
             &programs::join(Path::new("/"), path),
@@ -32,11 +32,15 @@ impl OnNode {
     pub(super) fn beside(&self, word: &str) -> Option<PathBuf> {
         let file = programs::beside(self.deployment.description, word);
         file.filter(|_| !word.starts_with('/'))
-            .map(|file| self.there(&file))
+            .map(|file| self.path_on_node(&file))
     }
 
     /// Wraps a command so that it runs with the store's programs, in `workdir` or else in the node's directory.
-    pub(super) fn placed(&self, words: Vec<String>, workdir: Option<&str>) -> Result<Vec<String>> {
+    pub(super) fn in_context(
+        &self,
+        argv: Vec<String>,
+        workdir: Option<&str>,
+    ) -> Result<Vec<String>> {
         let (description, installation) =
             (self.deployment.description, &self.deployment.installation);
         let Some(image) = &installation.image else {
@@ -44,12 +48,12 @@ impl OnNode {
             let shell = installation
                 .elsewhere
                 .then(|| ["/bin/sh".into(), "-c".into(), script]);
-            return Ok(shell.into_iter().flatten().chain(words).collect());
+            return Ok(shell.into_iter().flatten().chain(argv).collect());
         };
         let dir = self.node.dir();
         let mut container = container_of(description, image, dir)?;
         container.root = installation
-            .brought(self.node.id())
+            .remote_paths(self.node.id())
             .root
             .unwrap_or(container.root);
         let hostname = self.deployment.nodes.hostname(self.number - 1).cloned();
@@ -58,17 +62,17 @@ impl OnNode {
         container.visible = installation
             .files
             .iter()
-            .map(|file| self.there(file))
+            .map(|file| self.path_on_node(file))
             .collect();
         // The parent directory also contains the directory that all nodes share.
         container
             .visible
             .push(dir.parent().unwrap_or(dir).to_owned());
         container.variables.extend(self.variables()?);
-        container.workdir = workdir.map_or(container.workdir, |folder| Path::new("/").join(folder));
+        container.workdir = workdir.map_or(container.workdir, |path| Path::new("/").join(path));
         container.mounts = self.mounts(image.defaults.volumes.iter().flat_map(BTreeMap::keys))?;
-        let command = container.command(&self.node.runner(), words);
-        command.map_err(|error| description.of_image(error))
+        let command = container.command(&self.node.runner(), argv);
+        command.map_err(|error| description.image_error(error))
     }
 
     /// Returns the description's mounts, plus the image's other volumes mapped into the node's data directory. Parents
@@ -91,7 +95,7 @@ impl OnNode {
         for (inside, outside) in named {
             let mut outside = PathBuf::from(self.fill(outside, "server.mounts")?);
             if outside.is_relative() {
-                outside = self.there(&description.folder.join(outside));
+                outside = self.path_on_node(&description.folder.join(outside));
             }
             // Servers modify their files, so anything from outside the run is mounted as a copy.
             let is_foreign = !outside.starts_with(dir.parent().unwrap_or(dir));
@@ -111,36 +115,40 @@ impl OnNode {
     pub(super) fn start(&self, program: &Path) -> Result<Vec<String>> {
         let (description, installation) =
             (self.deployment.description, &self.deployment.installation);
-        let words = |words, field| {
-            let words = self.words(words, field)?.into_iter().enumerate();
-            let whole = words.map(|(at, word)| {
+        let argv = |argv, field| {
+            let argv = self.fill_all(argv, field)?.into_iter().enumerate();
+            let absolute = argv.map(|(at, word)| {
                 let file = self
                     .beside(&word)
                     .filter(|_| at > 0 || word.contains(['/', '.']));
                 file.map_or(word, |file| file.display().to_string())
             });
-            Result::Ok(Vec::from_iter(whole))
+            Result::Ok(Vec::from_iter(absolute))
         };
-        let mut start = words(self.resolved().start, "server.start")?;
+        let mut start = argv(self.resolved().start, "server.start")?;
         let Some(image) = &installation.image else {
-            let brought = installation
+            let remote_paths = installation
                 .files
                 .contains(program)
-                .then(|| self.there(program));
+                .then(|| self.path_on_node(program));
             if !program.as_os_str().is_empty() {
-                start[0] = brought.as_deref().unwrap_or(program).display().to_string();
+                start[0] = remote_paths
+                    .as_deref()
+                    .unwrap_or(program)
+                    .display()
+                    .to_string();
             }
-            return self.placed(start, None);
+            return self.in_context(start, None);
         };
         let entrypoint = self
             .resolved()
             .entrypoint
-            .map(|own| words(own, "server.entrypoint"));
+            .map(|own| argv(own, "server.entrypoint"));
         let workdir = description
             .image
             .as_ref()
             .map(|_| image.defaults.working_dir.as_deref().unwrap_or("/"));
-        self.placed(
+        self.in_context(
             image.defaults.command(entrypoint.transpose()?, start),
             workdir,
         )
@@ -148,30 +156,31 @@ impl OnNode {
 
     /// Returns the version that the store reports on this node.
     pub(super) async fn version(&self) -> Option<String> {
-        let words = self.command(
+        let argv = self.command(
             &self.deployment.description.server.version,
             "server.version",
         );
-        let words = self
-            .placed(words.ok().filter(|words| !words.is_empty())?, None)
+        let argv = self
+            .in_context(argv.ok().filter(|argv| !argv.is_empty())?, None)
             .ok()?;
         let file = self.node.dir().join("version");
         let script = ["/bin/sh", "-c", r#""$@" > "$0""#, file.to_str()?].map(str::to_owned);
-        self.run_outside(&[&script, &words[..]].concat(), "version")
+        self.run_on_host(&[&script, &argv[..]].concat(), "version")
             .await
             .ok()?;
-        programs::first_line(&self.node.read(&file, Some(0), GLANCE_BYTES).await.ok()?)
+        programs::first_line(&self.node.read(&file, Some(0), MAX_READ_BYTES).await.ok()?)
     }
 
     /// Reads the end of a file on the node, blocking. For callers that are not async.
-    pub(super) fn glance(&self, path: &Path) -> Option<String> {
+    pub(super) fn read_tail_blocking(&self, path: &Path) -> Option<String> {
         let bytes = if self.deployment.installation.elsewhere {
             tokio::task::block_in_place(|| {
-                let read = tokio::time::timeout(GLANCE, self.node.read(path, None, GLANCE_BYTES));
+                let read =
+                    tokio::time::timeout(READ_TIMEOUT, self.node.read(path, None, MAX_READ_BYTES));
                 tokio::runtime::Handle::current().block_on(read).ok()
             })?
         } else {
-            testbed::files::read(path, None, GLANCE_BYTES)
+            testbed::files::read(path, None, MAX_READ_BYTES)
         };
         Some(String::from_utf8_lossy(&bytes.ok()?).into_owned())
     }
