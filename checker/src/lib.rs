@@ -1,3 +1,4 @@
-//! [`shakedown_judge`] with all its features, as the crates of this workspace use it. The sources are in `judge/src`.
+//! Re-exports [`shakedown_judge`] with all features enabled, for the other crates of this workspace. The sources are in
+//! `judge/src`.
 
 pub use shakedown_judge::*;

@@ -1,6 +1,6 @@
-//! What the fuzzers hold, with any compiler: their corpus, so many mutations of it, and fresh ones for some
-//! seconds, 3 unless `SHAKEDOWN_FUZZ_SECONDS` says otherwise. The seed of the fresh ones is printed, and
-//! `SHAKEDOWN_FUZZ_SEED` repeats them.
+//! Runs the fuzz targets on a stable compiler: on their corpus, on a fixed set of mutations, and on fresh mutations for
+//! `SHAKEDOWN_FUZZ_SECONDS` (default 3). The seed of the fresh mutations is printed; set `SHAKEDOWN_FUZZ_SEED` to
+//! reproduce them.
 
 use checker::formats::Format;
 use rand::{RngExt, SeedableRng};
@@ -15,7 +15,7 @@ mod fuzz;
 const MUTATIONS: u64 = 300;
 const RANDOM_HISTORIES: u64 = 3_000;
 
-/// Pieces that mean something to some reader.
+/// Tokens that are significant to at least one parser.
 const TOKENS: [&[u8]; 16] = [
     b"\n",
     b"\"",
@@ -81,7 +81,7 @@ fn no_reader_fails_on_its_corpus_or_on_mutations_of_it() {
             for seed in 0..MUTATIONS {
                 let mut rng = Pcg64::seed_from_u64(seed << 8 | file as u64);
                 let bytes = mutated(bytes, &mut rng);
-                // A panic is followed by the input that led to it.
+                // Print the input if the parser panics.
                 let shown = Shown(&bytes);
                 fuzz::parse(format, &bytes);
                 std::mem::forget(shown);
@@ -90,13 +90,13 @@ fn no_reader_fails_on_its_corpus_or_on_mutations_of_it() {
     }
 }
 
-/// A seed that is another one each time.
+/// Returns a seed derived from the current time.
 fn now() -> u64 {
     let since = SystemTime::UNIX_EPOCH.elapsed();
     since.map_or(0, |since| since.as_nanos() as u64)
 }
 
-/// Cases from fresh seeds, until the time is up.
+/// Runs `case` with fresh seeds until the time limit.
 fn fresh(case: impl Fn(u64)) {
     let number = |name: &str| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
     let seconds = number("SHAKEDOWN_FUZZ_SECONDS").unwrap_or(3);
@@ -154,7 +154,7 @@ fn the_search_finds_what_trying_all_orders_finds() {
     }
 }
 
-/// Prints the bytes when it is dropped by a panic.
+/// Prints the input when dropped during a panic.
 struct Shown<'a>(&'a [u8]);
 
 impl Drop for Shown<'_> {

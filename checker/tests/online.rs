@@ -1,4 +1,4 @@
-//! The judgement of a history while it is being recorded.
+//! Tests checking a history while it is being recorded.
 
 #[path = "../benches/histories/mod.rs"]
 mod histories;
@@ -74,7 +74,7 @@ fn what_is_held_does_not_grow_with_the_history() {
         held
     };
     let (short, long) = (held_at_most(5_000), held_at_most(40_000));
-    // 35,000 more operations leave behind no more than some of the 180 crashed ones.
+    // Of the 35,000 additional operations, only some of the 180 with an unknown outcome may be retained.
     assert!(long < short + 400, "{short} held, then {long}");
 }
 

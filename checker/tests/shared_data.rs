@@ -1,8 +1,8 @@
-//! Histories recorded and judged by others: our verdicts must be theirs.
+//! Checks histories from other projects and compares the verdicts with theirs.
 //!
-//! They are looked for in `$SHAKEDOWN_SHARED_DATA`, then in `../shared/data` beside the workspace; they
-//! are not part of it. `VERDICTS.tsv` there names format, model and verdict of each file. Where it states
-//! no verdict, ours is shown and held against nothing.
+//! The histories are not part of the repository. They are read from `$SHAKEDOWN_SHARED_DATA`, or from `../shared/data`
+//! next to the workspace. `VERDICTS.tsv` there lists the format, model and expected verdict of each file. Files without
+//! an expected verdict only have to get a definite one.
 
 #[path = "../../harness/tests/tools/mod.rs"]
 mod tools;
@@ -31,7 +31,7 @@ fn folder() -> Option<PathBuf> {
     None
 }
 
-/// What we call a model that is described in words.
+/// Maps a model description from `VERDICTS.tsv` to a model name.
 fn model(described: &str) -> &str {
     let name = described.split([' ', ',']).next().unwrap_or_default();
     match name {
@@ -67,7 +67,7 @@ fn verdicts_of_others_are_ours() {
         };
         let started = Instant::now();
         let mut verdicts = check_all(&reading.history, &checkers, BUDGET);
-        // It counts how operations ended, whatever the model.
+        // `stats` only counts outcomes and is independent of the model.
         verdicts.remove("stats");
         let worst = verdicts.values().max_by_key(|verdict| verdict.valid);
         let verdict = worst.expect("every model has a checker");
@@ -78,7 +78,7 @@ fn verdicts_of_others_are_ours() {
                 *agreed.entry(format).or_default() += 1;
             }
             "valid" | "invalid" => wrong.push(told),
-            // Its source states none.
+            // The source gives no verdict.
             _ => assert_ne!(verdict.valid, Validity::Unknown, "{told}"),
         }
     }
@@ -89,7 +89,7 @@ fn verdicts_of_others_are_ours() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// Whatever a file's name and beginning look like, it must be read as what it is.
+/// The format must be detected from each file's name and first bytes.
 #[test]
 fn the_formats_of_others_are_recognized() {
     let Some(folder) = folder() else { return };
@@ -105,7 +105,7 @@ fn the_formats_of_others_are_recognized() {
     }
 }
 
-/// Small inputs, each for a kind of fault, with their right answers.
+/// Small regression inputs, each with its model and expected verdict.
 const SMALL: [(&str, &str, Validity); 24] = [
     (
         "read-timeout-false-valid.edn",

@@ -1,4 +1,4 @@
-//! Judges a history file without the rest of `shakedown`:
+//! Checks a history file without the rest of `shakedown`:
 //!
 //! ```sh
 //! cargo run --release -p shakedown-judge --features formats --example check_file -- FILE MODEL
@@ -32,11 +32,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     if truncated {
         return Err("the file ends in the middle of an event".into());
     }
-    match verdicts
+    if verdicts
         .values()
         .all(|verdict| verdict.valid == Validity::Valid)
     {
-        true => Ok(()),
-        false => Err("the history is not proved valid".into()),
+        Ok(())
+    } else {
+        Err("the history could not be shown to be valid".into())
     }
 }

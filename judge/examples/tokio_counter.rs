@@ -1,4 +1,4 @@
-//! Tasks share a counter that loses updates. Prints the contradiction.
+//! Records tasks that share a counter with a lost-update bug, and prints the violation.
 
 use shakedown_judge::{Recorder, Specification};
 use std::sync::Arc;

@@ -1,13 +1,14 @@
-//! Adya's G2 through predicates, as Jepsen's `adya` workload tests it.
+//! Detects Adya's G2 anomaly through predicate reads, like Jepsen's `adya` workload.
 //!
-//! A transaction looks for rows of its key by a predicate, and inserts one only if it found none. Where two succeed, each
-//! missed the row of the other: a cycle of two anti-dependencies. Such an `insert` is a [`cas`](Op::Cas) from nil.
+//! A transaction queries the rows of its key by a predicate, and inserts a row only if it found none. If two such
+//! transactions commit, each missed the other's row, which is a cycle of two anti-dependencies. The `insert` is
+//! represented as a [`cas`](Op::Cas) from nil.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::{Budget, Checker, History, Op, Ret, Value, Verdict};
 use rustc_hash::FxHashMap;
 
-/// At most one `insert` succeeds for each key.
+/// Checks that at most one `insert` succeeds for each key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AdyaG2;
 
@@ -26,7 +27,7 @@ impl Checker for AdyaG2 {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let mut findings = Findings::of(&[("cycles", "inserts missed another")]);
+            let mut findings = Findings::of(&[("cycles", "conflicting inserts in total")]);
             let mut inserted = FxHashMap::default();
             for insert in operations
                 .iter()
@@ -38,7 +39,7 @@ impl Checker for AdyaG2 {
                 {
                     findings.add("cycles", || {
                         let text = format!(
-                            "G2: {} and {} both found no row of key {key}, and both inserted one",
+                            "G2: {} and {} both found no row for key {key}, and both inserted one",
                             who(other),
                             who(insert)
                         );
@@ -46,9 +47,12 @@ impl Checker for AdyaG2 {
                     });
                 }
             }
-            let verdict = findings.verdict(|| match inserted.is_empty() {
-                true => Verdict::unknown("no insert succeeded"),
-                false => Verdict::valid(),
+            let verdict = findings.verdict(|| {
+                if inserted.is_empty() {
+                    Verdict::unknown("no insert succeeded")
+                } else {
+                    Verdict::valid()
+                }
             });
             Ok(verdict.with("keys", inserted.len()))
         })

@@ -1,11 +1,11 @@
-//! The service must serve while nothing is broken, and again some time after what was broken was healed.
+//! Checks that the service is available while no fault is active, and recovers after a fault is healed.
 //!
-//! Somebody has to ask, or nothing is known: an *outage* is a time in which attempts kept beginning and
-//! none succeeded. It counts only outside the windows of faults, each lengthened by the time that a
-//! recovery may take, and only from a length on that no election or slow disk explains. A gap in the
-//! attempts themselves ends an outage: then it was the harness that stood still.
+//! An *outage* is an interval in which requests keep starting and none succeeds. It is a violation only if it lies
+//! outside all fault windows, each extended by a recovery allowance, and lasts longer than an election or a slow disk
+//! can explain. A gap between the requests themselves ends an outage, because then the harness stalled rather than the
+//! service.
 //!
-//! How long outages of the recovery itself lasted is measured elsewhere, as the RTO.
+//! The duration of outages during recovery is measured separately, as the RTO.
 
 use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
@@ -13,26 +13,26 @@ use crate::verdict::Verdict;
 use serde_json::json;
 use std::time::Duration;
 
-/// Something that a client or a probe tried. Times in nanoseconds since the start of the run.
+/// A request from a client or a probe. Times are in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
     pub begun: u64,
-    /// When it succeeded, if it did.
+    /// The time at which the request succeeded, if it did.
     pub served: Option<u64>,
 }
 
-/// Judges the attempts of a run, in O(n log n).
+/// The availability check and its thresholds. It runs in O(n log n) for n attempts.
 #[derive(Clone, Copy, Debug)]
 pub struct Availability {
-    /// From this length on an outage is a violation.
+    /// Minimum duration of an outage that counts as a violation.
     pub outage: Duration,
-    /// So long after a fault was healed nothing is held against the service.
+    /// Grace period after a fault is healed, during which outages are not counted.
     pub recovery: Duration,
-    /// A longer time without new attempts says nothing of the service.
+    /// Maximum gap between attempts within one outage. A longer gap ends the outage.
     pub silence: Duration,
 }
 
-/// An outage: of its attempts the first and the last.
+/// An outage, from its first attempt to its last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Outage {
     from: u64,
@@ -85,7 +85,7 @@ impl Availability {
             .with("recovery_limit_ms", ms(nanos(self.recovery)))
     }
 
-    /// Where attempts that nothing excuses kept beginning and nobody was served.
+    /// Returns the intervals outside fault windows in which attempts kept starting and none succeeded.
     fn outages(self, attempts: &[Attempt], faults: &[FaultWindow]) -> Vec<Outage> {
         let mut begun: Vec<u64> = attempts.iter().map(|attempt| attempt.begun).collect();
         begun.sort_unstable();
@@ -124,7 +124,7 @@ impl Availability {
         outages
     }
 
-    /// The windows of faults with the recovery after them, joined where they overlap.
+    /// Returns the fault windows extended by the recovery allowance, with overlapping ones merged.
     fn excuses(self, faults: &[FaultWindow]) -> Vec<(u64, u64)> {
         let mut spans: Vec<(u64, u64)> = faults
             .iter()
@@ -158,7 +158,7 @@ impl Availability {
             n => format!(" ({n} such outages)"),
         };
         format!(
-            "nobody was served from {:.1} s to {:.1} s, in {} attempts, though nothing was broken{since}{more}",
+            "outage: no request succeeded from {:.1} s to {:.1} s ({} attempts), although no fault was active{since}{more}",
             ms(outage.from) / 1e3,
             ms(outage.to) / 1e3,
             outage.attempts
@@ -172,7 +172,7 @@ impl Outage {
     }
 }
 
-/// After the last healing somebody asked, and nobody was served up to the end.
+/// Describes a run in which there were attempts after the last fault was healed, but none succeeded.
 fn never_back(attempts: &[Attempt], faults: &[FaultWindow]) -> Option<String> {
     let healed = faults.iter().map(|fault| fault.to).max()??;
     let after = || attempts.iter().filter(|attempt| attempt.begun > healed);
@@ -182,8 +182,8 @@ fn never_back(attempts: &[Attempt], faults: &[FaultWindow]) -> Option<String> {
         .any(|attempt| attempt.served.is_some_and(|at| at > healed));
     (!back).then(|| {
         format!(
-            "nobody was served after the last fault was healed at {:.1} s, up to the last attempt {:.1} s later; \
-             whether the service would have come back is not known",
+            "no request succeeded between the healing of the last fault at {:.1} s and the last attempt {:.1} s later; \
+             it is unknown whether the service would have recovered",
             ms(healed) / 1e3,
             ms(last - healed) / 1e3
         )
@@ -201,7 +201,7 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
 
-    /// An attempt every tenth of a second, served a millisecond later unless `down`.
+    /// Returns ten attempts per second, each of which succeeds a millisecond later unless `down`.
     fn attempts(seconds: u64, down: impl Fn(u64) -> bool) -> Vec<Attempt> {
         (0..seconds * 10)
             .map(|tenth| tenth * SECOND / 10)
@@ -238,7 +238,7 @@ mod tests {
         let long = judge(&attempts(60, between(10, 20)), &[]);
         assert_eq!(
             long.reason,
-            "nobody was served from 10.0 s to 20.0 s, in 101 attempts, though nothing was broken"
+            "outage: no request succeeded from 10.0 s to 20.0 s (101 attempts), although no fault was active"
         );
     }
 
@@ -250,7 +250,7 @@ mod tests {
         let late = judge(&attempts(60, between(10, 40)), &fault);
         assert!(
             late.reason
-                .starts_with("nobody was served from 30.1 s to 40.0 s"),
+                .starts_with("outage: no request succeeded from 30.1 s to 40.0 s"),
             "{}",
             late.reason
         );
@@ -288,9 +288,7 @@ mod tests {
         let verdict = judge(&attempts(20, between(10, 20)), &faults);
         assert_eq!(verdict.valid, Validity::Unknown);
         assert!(
-            verdict
-                .reason
-                .contains("up to the last attempt 4.9 s later"),
+            verdict.reason.contains("and the last attempt 4.9 s later"),
             "{}",
             verdict.reason
         );

@@ -1,15 +1,15 @@
-//! A bank: transfers move money between accounts, so every read of all accounts shows the same total.
+//! The bank checker: transfers move money between accounts, so every read of all accounts must show the same total.
 //!
-//! A read that shows another total saw half a transfer, or one whose other half is lost (read skew). A
-//! transfer never changes the total, so whether it happened never matters. Accounts must not be
-//! overdrawn unless that is allowed, and each must hold a number.
+//! A read with a different total either saw half of a transfer (read skew), or half of a transfer was lost. A transfer
+//! never changes the total, so its outcome is irrelevant. Every account must hold a number, which must not be negative
+//! unless overdrafts are allowed.
 //!
-//! The accounts are those of the first `read-all`, or, without any, of the first transaction among those
-//! that read the most registers. The total is the one given, or that of the first read of all accounts
-//! that ended. A read of some accounts only is judged by its balances. Reads that found every account
-//! empty before any money was found or moved are taken for reads before the bank opened.
+//! The set of accounts comes from the first `read-all` or, if there is none, from the first transaction that reads the
+//! largest number of registers. The expected total is the configured one, or that of the first complete read to finish.
+//! For a read of only some accounts, just the individual balances are checked. Reads that find every account empty
+//! before any money was seen or moved are treated as preceding initialization and are ignored.
 //!
-//! Each of Jepsen's independent keys is a bank of its own.
+//! Each of Jepsen's independent keys is a separate bank.
 
 use crate::findings::registers::{is_fully_observed, observed};
 use crate::findings::{Case, Findings, examine, ms, who};
@@ -22,12 +22,12 @@ use rustc_hash::FxHashSet;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many wrong reads are listed in the details.
+/// Maximum number of wrong reads to list in the details.
 const LISTED: usize = 20;
 
-const NEVER_READ: &str = "all accounts were never read at once";
+const NEVER_READ: &str = "no single read covered all accounts";
 
-/// Judges the snapshots in a history of transfers, in O(n log n) for n balances read.
+/// Checks the reads in a history of transfers, in O(n log n) for n balances read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Bank {
     total: Option<i64>,
@@ -40,16 +40,16 @@ struct Snapshot<'a> {
     balances: Vec<(&'a Key, &'a Value)>,
 }
 
-/// What the balances of all accounts must add up to, and which read said so.
+/// The expected total, and the read that established it if it was not configured.
 #[derive(Clone, Copy)]
 struct Total<'a> {
     amount: i128,
     by: Option<&'a Operation<'a>>,
-    /// The last read that showed it.
+    /// The last read that returned this total.
     shown: Option<&'a Operation<'a>>,
 }
 
-/// What the reads showed.
+/// Statistics about the reads.
 #[derive(Default)]
 struct Figures {
     judged: u64,
@@ -66,7 +66,7 @@ impl Bank {
         Self::default()
     }
 
-    /// The accounts hold this together.
+    /// Sets the expected sum of all balances.
     pub fn with_total(self, total: i64) -> Self {
         Self {
             total: Some(total),
@@ -74,7 +74,7 @@ impl Bank {
         }
     }
 
-    /// Accounts may be overdrawn.
+    /// Allows negative balances.
     pub fn with_overdrafts(self) -> Self {
         Self {
             overdrafts: true,
@@ -82,7 +82,7 @@ impl Bank {
         }
     }
 
-    /// Returns the worst verdict of all banks. One that was never read matters only if none was.
+    /// Returns the worst verdict of all banks. Banks that were never read are ignored, unless no bank was read.
     fn judge_all(
         self,
         operations: &[Operation<'_>],
@@ -106,7 +106,7 @@ impl Bank {
                 .is_none_or(|worst| verdict.valid > worst.valid)
             {
                 if let Some(key) = key.filter(|_| verdict.valid != Validity::Valid) {
-                    verdict.reason = format!("in bank {key}, {}", verdict.reason);
+                    verdict.reason = format!("{} (in bank {key})", verdict.reason);
                 }
                 worst = Some(verdict);
             }
@@ -128,10 +128,10 @@ impl Bank {
             .flatten()
             .collect();
         let mut findings = Findings::of(&[
-            ("unknown_accounts", "reads show unknown accounts"),
-            ("no_balance", "reads show accounts without a balance"),
-            ("wrong_total", "reads have a wrong total"),
-            ("overdrawn", "reads show overdrawn accounts"),
+            ("unknown_accounts", "reads with unknown accounts"),
+            ("no_balance", "reads with an invalid balance"),
+            ("wrong_total", "reads with a wrong total"),
+            ("overdrawn", "reads with a negative balance"),
         ]);
         let mut figures = Figures::default();
         let mut total = self.total.map(|amount| Total {
@@ -163,7 +163,7 @@ impl Bank {
                 .find(|(key, _)| !accounts.contains(key) && !parties.contains(key))
             {
                 findings.add("unknown_accounts", || {
-                    let text = format!("{} read the unknown account {key}", who(operation));
+                    let text = format!("unknown account: {} read account {key}", who(operation));
                     Case::new(text, [*operation])
                 });
             }
@@ -175,7 +175,10 @@ impl Bank {
                     .filter(|(_, balance)| *balance < 0)
             {
                 findings.add_weighed("overdrawn", balance.unsigned_abs(), || {
-                    let text = format!("{} read {balance} in account {account}", who(operation));
+                    let text = format!(
+                        "negative balance: {} read {balance} in account {account}",
+                        who(operation)
+                    );
                     Case::new(text, [*operation])
                 });
             }
@@ -190,7 +193,10 @@ impl Bank {
                     continue;
                 }
                 findings.add("no_balance", || {
-                    let text = format!("{} read {held} in account {account}", who(operation));
+                    let text = format!(
+                        "invalid balance: {} read {held} in account {account}",
+                        who(operation)
+                    );
                     Case::new(text, [*operation])
                 });
                 continue;
@@ -234,7 +240,7 @@ impl Checker for Bank {
         match op {
             Op::Transfer { .. } | Op::ReadAll { .. } => true,
             Op::Txn { .. } => is_fully_observed(op, ret),
-            // Opens an account: reads show whether it did.
+            // This opens an account. Later reads show whether it took effect.
             Op::Cas { from, .. } => *from == Value::Nil,
             _ => false,
         }
@@ -277,33 +283,35 @@ impl Figures {
                 "largest_deviation",
                 u64::try_from(self.largest_deviation).unwrap_or(u64::MAX),
             );
-        match self.wrong_reads.is_empty() {
-            true => verdict,
-            false => verdict.with("wrong_reads", self.wrong_reads),
+        if self.wrong_reads.is_empty() {
+            verdict
+        } else {
+            verdict.with("wrong_reads", self.wrong_reads)
         }
     }
 }
 
 fn wrong_total<'a>(operation: &'a Operation<'a>, sum: i128, total: Total<'a>) -> Case {
     let amount = total.amount;
-    let (more, by) = match sum > amount {
-        true => ("more", sum - amount),
-        false => ("less", amount - sum),
+    let (more, by) = if sum > amount {
+        ("more", sum - amount)
+    } else {
+        ("less", amount - sum)
     };
     let witness = total.by.or(total.shown);
     let whose = match (total.by, witness) {
         (Some(first), _) => format!("the {amount} that {} read", who(first)),
-        (None, Some(shown)) => format!("the {amount} there is, which {} had read", who(shown)),
-        (None, None) => format!("the {amount} there is"),
+        (None, Some(shown)) => format!("the expected {amount}, which {} had read", who(shown)),
+        (None, None) => format!("the expected {amount}"),
     };
     let text = format!(
-        "{} read a total of {sum}, {by} {more} than {whose}",
+        "wrong total: {} read a total of {sum}, {by} {more} than {whose}",
         who(operation)
     );
     Case::new(text, witness.into_iter().chain([operation]))
 }
 
-/// The successful reads in the order in which they ended.
+/// Returns the successful reads in completion order.
 fn snapshots<'a>(operations: &'a [Operation<'a>]) -> Vec<Snapshot<'a>> {
     let mut snapshots: Vec<Snapshot<'_>> = operations
         .iter()
@@ -322,7 +330,7 @@ fn accounts<'a>(snapshots: &[Snapshot<'a>]) -> BTreeSet<&'a Key> {
     let first = snapshots
         .iter()
         .find(|snapshot| matches!(snapshot.operation.op(), Op::ReadAll { .. }));
-    // Of equally long ones the first.
+    // Reverse, so that the first of equally long reads wins.
     let longest = || {
         snapshots
             .iter()
@@ -340,7 +348,7 @@ fn number((_, balance): &(&Key, &Value)) -> Option<i128> {
     balance.as_integer()
 }
 
-/// Figures in files are 64 bits wide.
+/// Clamps an amount to 64 bits, the width of numbers in result files.
 fn clamp(amount: i128) -> i64 {
     i64::try_from(amount).unwrap_or(if amount < 0 { i64::MIN } else { i64::MAX })
 }

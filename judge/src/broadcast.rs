@@ -1,8 +1,9 @@
-//! Broadcast: in the end every process has every acknowledged message, and nobody has one that was not sent.
+//! The broadcast checker: every process eventually receives every acknowledged message, and never one that was not
+//! sent.
 //!
-//! A message is sent by an [`add`](Op::Add); a [`list`](Op::List) tells what the node of a process has received. Delivery may
-//! take any time, so only *final* reads must be complete: the last operation of a process on its key, if it began after the last
-//! acknowledgement.
+//! An [`add`](Op::Add) sends a message, and a [`list`](Op::List) returns the messages that the process's node has
+//! received. Delivery may take arbitrarily long, so only *final* reads must be complete. A read is final if it is the
+//! last operation of its process on that key and began after the last acknowledgement.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
@@ -10,17 +11,17 @@ use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
 
-/// Judges `add` (in files also `broadcast`) and `list`.
+/// Checks `add` (also called `broadcast` in history files) and `list` operations.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Broadcast;
 
 #[derive(Default)]
 struct Topic<'a> {
-    /// When each message was first sent, by an operation that did not fail.
+    /// The position of the first send of each message that did not fail.
     sent: FxHashMap<i64, usize>,
     acknowledged: Vec<(i64, &'a Operation<'a>)>,
     reads: Vec<(&'a [i64], &'a Operation<'a>)>,
-    /// When each process invoked its last operation.
+    /// The position of each process's last invocation.
     last: FxHashMap<ProcessId, usize>,
 }
 
@@ -36,8 +37,8 @@ impl Checker for Broadcast {
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
             let mut findings = Findings::of(&[
-                ("lost", "deliveries are missing"),
-                ("unexpected", "deliveries are of nothing sent"),
+                ("lost", "missing deliveries"),
+                ("unexpected", "unexpected deliveries"),
             ]);
             let (mut acknowledged, mut final_reads, mut unread) = (0, 0, None);
             for (key, topic) in topics(operations) {
@@ -56,7 +57,7 @@ impl Checker for Broadcast {
                             .is_none_or(|at| Some(*at) > read.completed_at)
                         {
                             findings.add("unexpected", || {
-                                Case::new(format!("{} had message {message} of key {key}, which nobody had sent", who(read)), [read])
+                                Case::new(format!("unexpected message: {} received {message} on key {key}, which had not been sent", who(read)), [read])
                             });
                         }
                     }
@@ -74,7 +75,7 @@ impl Checker for Broadcast {
                         .filter(|(message, _)| !has.contains(message))
                     {
                         findings.add("lost", || {
-                            let text = format!("message {message} of key {key}, sent by {}, is missing in the final read of {}", who(add), who(read));
+                            let text = format!("lost message: {message} on key {key}, sent by {}, is missing from the final read by {}", who(add), who(read));
                             Case::new(text, [*add, read])
                         });
                     }

@@ -1,10 +1,12 @@
-//! Causal reverse: a write is seen, but one that was acknowledged before it was even asked for is not.
+//! Detects causal reverse: a read sees a write, but misses an earlier one that was acknowledged before that write
+//! began.
 //!
-//! The second write may build on the first, so nobody may see it alone. A system that orders what it
-//! writes by several clocks can show it: serializable, but not strictly so. Judged are reads of several
-//! registers at once (each written once, nil at first), and reads of sets that only grow, where an
-//! element counts as a register. One read is judged by itself: of what it could see, the unseen write
-//! that was acknowledged first against the seen write that was invoked last. A value that nobody wrote is a violation as well.
+//! The later write may depend on the earlier one, so it must never be visible alone. A system that orders writes by
+//! several clocks can exhibit this anomaly: it is serializable, but not strictly serializable.
+//!
+//! The checker handles reads of several write-once registers that start as nil, and reads of grow-only sets, where each
+//! element counts as a register. Each read is checked on its own, by comparing the first-acknowledged write that it
+//! missed with the last-invoked write that it saw. Reading a value that was never written is also a violation.
 
 use crate::findings::registers::{check_written, is_fully_observed, observed, written};
 use crate::findings::{Case, Findings, examine, who};
@@ -14,7 +16,7 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
-/// Judges in time linear in what was read, apart from sorting.
+/// The causal reverse checker. Apart from sorting, it is linear in the amount of data read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CausalReverse;
 
@@ -25,8 +27,8 @@ enum Cell<'a> {
     Element(&'a Key, i64),
 }
 
-/// Who wrote an item. An element may be added several times: it may be there as soon as the first add is
-/// invoked, and is from the first acknowledgement on.
+/// The writers of an item. An element may be added several times: it may be visible once the first add is invoked, and
+/// must be visible after the first acknowledgement.
 struct Written<'a> {
     by: &'a Operation<'a>,
     acknowledged: Option<&'a Operation<'a>>,
@@ -35,11 +37,11 @@ struct Written<'a> {
 #[derive(Default)]
 struct Writes<'a> {
     of: HashMap<Cell<'a>, Written<'a>>,
-    /// The acknowledged elements of each set in the order of their acknowledgements.
+    /// The acknowledged elements of each set, in acknowledgement order.
     acknowledged: HashMap<&'a Key, Vec<(usize, i64)>>,
-    /// Elements that were added and removed, and are not judged.
+    /// Elements that were both added and removed. They are not checked.
     removed: HashSet<Cell<'a>>,
-    /// Writes of registers that were written before: the first of each.
+    /// The first write to a register that had already been written.
     again: Option<(&'a Key, &'a Operation<'a>)>,
 }
 
@@ -62,13 +64,13 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
     let writes = Writes::of(operations);
     if let Some((key, operation)) = writes.again {
         return Ok(Verdict::unknown(format!(
-            "key {key} is written more than once, again by {}: what a read of it has missed is not clear",
+            "key {key} is written more than once, the second time by {}; this model requires each key to be written only once",
             who(operation)
         )));
     }
     let mut findings = Findings::of(&[
-        ("reversed", "reads saw a later write without an earlier"),
-        ("unexpected", "values were read that nobody wrote"),
+        ("reversed", "such reads"),
+        ("unexpected", "unexpected values"),
     ]);
     let mut reads = 0u64;
     for read in operations {
@@ -81,7 +83,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
                     findings.add("unexpected", || {
                         Case::new(
                             format!(
-                                "{} read {}, which nobody added successfully",
+                                "unexpected element: {} read {}, which was never added successfully",
                                 who(read),
                                 item.name()
                             ),
@@ -118,7 +120,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         if earlier.completed_at < Some(later.invoked_at) {
             findings.add("reversed", || {
                 let text = format!(
-                    "{} read {} but not {}, though the write of {} was acknowledged before that of {} began",
+                    "causal reverse: {} read {} but not {}, although the write by {} was acknowledged before the write by {} began",
                     who(read),
                     item.name(),
                     missed.name(),
@@ -130,7 +132,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         }
     }
     let verdict = findings.verdict(|| match reads {
-        0 => Verdict::unknown("nothing was read that could show two writes"),
+        0 => Verdict::unknown("no read could have observed two writes"),
         _ => Verdict::valid(),
     });
     Ok(verdict.with("reads", reads).with("writes", writes.of.len()))
@@ -152,7 +154,7 @@ impl<'a> Writes<'a> {
                 op => {
                     for (key, _) in written(op) {
                         let item = Cell::Register(key);
-                        // A transaction may write a register twice: only the last shows.
+                        // A transaction may write a register twice; only its last write is visible.
                         let other = writes.of.get(&item);
                         if other.is_some_and(|other| !std::ptr::eq(other.by, operation)) {
                             writes.again = writes.again.or(Some((key, operation)));
@@ -193,7 +195,8 @@ impl<'a> Writes<'a> {
         }
     }
 
-    /// Returns the last-invoked element that the read saw, the first-acknowledged one that it missed, and one that nobody added.
+    /// Returns the last-invoked element that the read saw, the first-acknowledged one that it missed, and one that was
+    /// never added.
     fn split_set(&self, key: &'a Key, items: &[i64]) -> (By<'a>, By<'a>, Option<Cell<'a>>) {
         let mut stranger = None;
         let seen: HashSet<i64> = items.iter().copied().collect();
@@ -208,7 +211,7 @@ impl<'a> Writes<'a> {
                 writer
             })
             .max_by_key(|(_, by)| by.invoked_at);
-        // Passes over no more elements than were seen.
+        // This skips at most as many elements as the read returned.
         let missed = self
             .acknowledged
             .get(key)
@@ -220,7 +223,7 @@ impl<'a> Writes<'a> {
         (last, missed, stranger)
     }
 
-    /// The same of the registers that were read.
+    /// Like [`split_set`](Self::split_set), for a read of registers.
     fn split_registers(&self, observed: &[(&'a Key, &'a Value)]) -> (By<'a>, By<'a>) {
         let items = |nil: bool| {
             let of = observed

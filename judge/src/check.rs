@@ -1,4 +1,4 @@
-//! Runs several checkers over one history; none can take the others' verdicts down with it.
+//! Runs several checkers on one history and isolates them from each other's panics.
 
 use crate::History;
 use crate::coverage::Unchecked;
@@ -9,11 +9,14 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-/// The verdict of every checker by its name. Each gets the whole budget. A checker that panics gives
-/// `unknown` with the message; a second checker of the same name is called `name-2`.
+/// Runs every checker with the full budget and returns the verdicts by checker name.
 ///
-/// A history is not valid if no checker uses one of its operations. It is not invalid for a violation that such an operation may
-/// explain, or that rests on an order in time which it does not record ([`History::sessions_only`]). Such verdicts are unknown.
+/// A checker that panics yields `unknown` with the panic message. A second checker with the same name is reported as
+/// `name-2`.
+///
+/// A valid verdict becomes unknown if some operation is not covered by any checker. An invalid verdict becomes unknown
+/// if such an operation could explain the violation, or if the violation may depend on a real-time order that the
+/// history does not record ([`History::sessions_only`]).
 pub fn check_all(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -48,7 +51,7 @@ pub fn check_all(
         if verdict.valid == Validity::Invalid && rests_on_time {
             verdict.valid = Validity::Unknown;
             verdict.reason = format!(
-                "the history tells no order in time between processes, and this may rest on it: {}",
+                "the history has no real-time order between processes, and this violation may depend on one: {}",
                 verdict.reason
             );
         }
@@ -64,7 +67,7 @@ fn check(checker: &dyn Checker, history: &History, budget: Budget) -> Verdict {
     })
 }
 
-/// The checkers by the names under which their verdicts are kept.
+/// Pairs each checker with the unique name of its verdict.
 pub(crate) fn named(checkers: &[Box<dyn Checker>]) -> impl Iterator<Item = (String, &dyn Checker)> {
     checkers.iter().enumerate().map(|(at, checker)| {
         let before = checkers[..at].iter();

@@ -13,10 +13,10 @@ use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Validity, Value, 
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeMap, HashSet};
 
-/// The name of the event at the end of a history that lists the indices of the reads that its file marked as final.
+/// The name of a synthetic event at the end of a history that lists the indices of the reads marked as final.
 pub(crate) const FINAL_READS: &str = "final-reads";
 
-/// Checks `add` and `read` of numbers.
+/// Checks `add` and `read` operations on an eventually consistent counter.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConvergentCounter {
     pub name: &'static str,
@@ -31,7 +31,7 @@ struct Counter<'a> {
     last: FxHashMap<ProcessId, usize>,
 }
 
-/// The sums that some of the adds so far make, as sorted inclusive ranges with gaps between them.
+/// The subset sums of the amounts so far, as sorted, non-adjacent inclusive ranges.
 struct Sums {
     ranges: Vec<(i128, i128)>,
     /// Amounts that are not in the ranges yet.
@@ -67,16 +67,16 @@ pub(crate) fn converges(operations: &[Operation<'_>], meter: &mut Meter) -> bool
     check(operations, None, meter).is_ok_and(|verdict| verdict.valid == Validity::Valid)
 }
 
-/// `marked` has the indices of the final reads, if the file marks them.
+/// Checks all counters. `marked` holds the indices of the final reads, if the file marks them.
 fn check(
     operations: &[Operation<'_>],
     marked: Option<&FxHashSet<u64>>,
     meter: &mut Meter,
 ) -> Result<Verdict, Exhausted> {
     let mut findings = Findings::of(&[
-        ("not_converged", "final reads are wrong"),
-        ("out_of_bounds", "reads are out of bounds"),
-        ("not_a_number", "reads gave no number"),
+        ("not_converged", "wrong final reads"),
+        ("out_of_bounds", "reads out of bounds"),
+        ("not_a_number", "non-numeric reads"),
     ]);
     let counters = counters(operations);
     let (mut final_reads, mut unread) = (0, None);
@@ -160,7 +160,12 @@ impl Counter<'_> {
                 );
             final_reads += u64::from(is_final);
             let mut report = |kind, problem: String| {
-                let text = format!("{} read counter {key} as {problem}", who(read));
+                let anomaly = match kind {
+                    "not_converged" => "counter did not converge",
+                    "out_of_bounds" => "read out of bounds",
+                    _ => "non-numeric read",
+                };
+                let text = format!("{anomaly}: {} read counter {key} as {problem}", who(read));
                 findings.add(kind, || Case::new(text, [*read]));
             };
             let value = match read.ret() {
@@ -181,11 +186,11 @@ impl Counter<'_> {
                 let unknown = match unknown_adds {
                     0 => "",
                     _ => {
-                        ", and no choice of the adds with an unknown outcome makes up the difference"
+                        ", and no subset of the adds with an unknown outcome explains the difference"
                     }
                 };
                 let problem = format!(
-                    "{value} in the end, but the acknowledged adds sum to {total}{unknown}"
+                    "{value} in a final read, but the acknowledged adds sum to {total}{unknown}"
                 );
                 report("not_converged", problem);
             } else if !(min..=max).contains(&value) {
@@ -205,7 +210,7 @@ impl Sums {
         }
     }
 
-    /// Returns whether some of the amounts make this sum. Takes in only as many of them as it needs.
+    /// Returns whether a subset of the amounts adds up to `sum`. Pending amounts are merged only as needed.
     fn contains(&mut self, sum: i128, meter: &mut Meter) -> Result<bool, Exhausted> {
         // Small amounts come first: they close the gaps, which keeps the ranges few.
         self.pending

@@ -1,13 +1,11 @@
-//! Counters by their bounds: each read lies between what was certainly added before it and what may have
-//! been added by its end.
+//! Checks that each counter read lies between the adds that definitely preceded it and those that may have.
 //!
-//! An add that was acknowledged before the read was invoked counts in full. One that was invoked before
-//! the read ended, and neither acknowledged before it began nor declared failed, may count or not: it
-//! raises the upper bound if it is positive and lowers the lower bound if it is negative. A read of nil
-//! is a read of 0. A key that is only read is a counter to which nothing was added.
+//! An add that was acknowledged before the read was invoked always counts. Any other add that was invoked before the
+//! read completed and did not fail may or may not count: a positive one raises the upper bound, and a negative one
+//! lowers the lower bound. A read of nil counts as 0. A key that is only read is a counter without adds.
 //!
-//! This is necessary for linearizability, not sufficient: a sum between the bounds may be made by no
-//! choice of adds, and reads are not compared with one another. The model `counter` does both.
+//! This is necessary but not sufficient for linearizability: a value within the bounds may not be the sum of any subset
+//! of the adds, and reads are not compared with each other. The `counter` model checks both.
 
 use crate::convergent_counter::converges;
 use crate::findings::registers::written;
@@ -18,21 +16,21 @@ use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
-/// Judges `add` and `read` of keys that are read as numbers, in O(n log n).
+/// Checks `add` and `read` operations on counters, in O(n log n).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CounterBounds;
 
-/// Sums of one counter up to a moment.
+/// The running sums of one counter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sums {
-    /// Of adds that were invoked and are not declared failed later.
+    /// The sum of the adds that have been invoked and do not fail.
     invoked: Signed,
     acknowledged: Signed,
     /// The add that was acknowledged last.
     last: Option<usize>,
 }
 
-/// Positive and negative amounts apart.
+/// Separate sums of the positive and the negative amounts.
 #[derive(Clone, Copy, Debug, Default)]
 struct Signed {
     up: i128,
@@ -69,11 +67,11 @@ impl Checker for CounterBounds {
 fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let counters: HashSet<&Key> = counters(operations);
     let mut findings = Findings::of(&[
-        ("out_of_bounds", "reads are out of bounds"),
-        ("not_a_number", "reads gave no number"),
+        ("out_of_bounds", "reads out of bounds"),
+        ("not_a_number", "non-numeric reads"),
     ]);
     let mut sums: HashMap<&Key, Sums> = HashMap::new();
-    // What had been summed up when each open read was invoked.
+    // The sums at the invocation of each pending read.
     let mut began: HashMap<usize, Sums> = HashMap::new();
     let (mut reads, mut adds, mut off_by_max) = (0u64, 0u64, 0u128);
     for moment in moments(operations) {
@@ -112,7 +110,10 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
                                 Some(Ret::Value(value)) => value.to_string(),
                                 _ => "nothing".to_owned(),
                             };
-                            let text = format!("{} read counter {key} as {what}", who(operation));
+                            let text = format!(
+                                "non-numeric read: {} read counter {key} as {what}",
+                                who(operation)
+                            );
                             Case::new(text, [operation])
                         });
                         continue;
@@ -129,14 +130,14 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
                 findings.add_weighed("out_of_bounds", off_by, || {
                     let (mut text, mut named) = (
                         format!(
-                            "{} read counter {key} as {read}, but it must be in {lowest}..={highest} then",
+                            "read out of bounds: {} read counter {key} as {read}, but the adds allow only {lowest}..={highest}",
                             who(operation)
                         ),
                         vec![operation],
                     );
                     if let Some(last) = before.last {
                         let add = &operations[last];
-                        text += &format!("; the last add acknowledged before was by {}", who(add));
+                        text += &format!("; the last add acknowledged before the read was by {}", who(add));
                         named.push(add);
                     }
                     Case::new(text, named)
@@ -150,7 +151,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         _ => Verdict::valid(),
     });
     if verdict.valid == Validity::Invalid && converges(operations, meter) {
-        verdict.reason += "; the final reads are right: for a counter that only has to converge, use the model pn-counter";
+        verdict.reason += "; the final reads are correct: for a counter that only has to converge, use the model pn-counter";
     }
     Ok(verdict
         .with("counters", counters.len())
@@ -159,7 +160,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         .with("off_by_max", u64::try_from(off_by_max).unwrap_or(u64::MAX)))
 }
 
-/// Keys that are added to or read as numbers, without sets and without registers that somebody sets.
+/// Returns the keys that are added to or read as numbers, excluding sets and registers that are written.
 fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let ops = operations.iter().map(Operation::op);
     let counters: HashSet<&Key> = ops
@@ -169,7 +170,7 @@ fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     &counters - &others(operations)
 }
 
-/// Sets and registers. What failed, and a read without an answer, shows nothing of its object.
+/// Returns the keys of sets and registers. Failed operations and reads without a result do not determine a key's type.
 pub(crate) fn others<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let mut others = HashSet::new();
     for operation in operations.iter().filter(|one| one.failure().is_none()) {

@@ -1,14 +1,14 @@
 //! Finds the operations that no checker uses, and what they may have changed.
 //!
-//! Every successful operation must be used by some checker ([`Checker::looks_at`]) or be reported. An unused operation also casts
-//! doubt on violations: a register model that skips a `delete` would take the next read for a wrong one.
+//! Every successful operation must be used by some checker ([`Checker::looks_at`]) or be reported. An unused operation
+//! also casts doubt on violations: a register model that skips a `delete` would consider the next read wrong.
 
 use crate::history::Operation;
 use crate::verdict::Checker;
 use crate::{History, Key, Mop, Op, Phase};
 use rustc_hash::FxHashMap;
 
-/// The operations of a history that no checker uses, of which there is at least one.
+/// The non-empty set of operations in a history that no checker uses.
 pub(crate) struct Unchecked<'h> {
     operations: Vec<Operation<'h>>,
     /// Indices into `operations`.
@@ -18,7 +18,8 @@ pub(crate) struct Unchecked<'h> {
 }
 
 impl<'h> Unchecked<'h> {
-    /// Operations that failed, and reads without a result, need no checker.
+    /// Returns the unchecked operations, if there are any. Failed operations and reads without a result need no
+    /// checker.
     pub fn find(history: &'h History, checkers: &[Box<dyn Checker>]) -> Option<Self> {
         let passed_over: Vec<_> = checkers
             .iter()
@@ -34,7 +35,7 @@ impl<'h> Unchecked<'h> {
                         && (keys.is_empty() || op.key().is_none_or(|key| !keys.contains(key)))
                 })
         };
-        // Mostly all are used, and need not be paired to see that.
+        // Fast path: usually every operation is covered, and verifying that needs no pairing of events.
         let is_covered = history.events.iter().all(|event| match &event.phase {
             Phase::Ok(ret) => looked_at(&event.op, Some(ret)),
             Phase::Invoke => looked_at(&event.op, None),
@@ -61,9 +62,9 @@ impl<'h> Unchecked<'h> {
         let first = &self.operations[self.unchecked[0]];
         let (name, index) = (first.op().name(), first.invocation.index);
         match self.unchecked.len() {
-            1 => format!("the {name} at index {index} is not looked at by this model"),
+            1 => format!("the {name} at index {index} is not checked by this model"),
             count => format!(
-                "{count} operations are not looked at by this model, the first of them the {name} at index {index}"
+                "{count} operations are not checked by this model; the first is the {name} at index {index}"
             ),
         }
     }
@@ -103,7 +104,7 @@ impl<'h> Unchecked<'h> {
     }
 }
 
-/// Marks the unchecked operations and all that use a key which a marked operation changes.
+/// Marks the unchecked operations and, transitively, every operation that uses a key that a marked one changes.
 fn affected(operations: &[Operation<'_>], unchecked: &[usize]) -> Vec<bool> {
     let mut users: FxHashMap<&Key, Vec<usize>> = FxHashMap::default();
     for (at, operation) in operations.iter().enumerate() {

@@ -1,26 +1,26 @@
-//! Servers must not end unless somebody kills them, whatever their clients saw of it.
+//! Checks that no server exits unless a fault killed it, even if clients did not notice.
 //!
-//! An exit is excused by a fault that takes processes down, on that node, from its intention to the end of
-//! its healing. Everything else that breaks (links, pauses, disks) must be survived.
+//! An exit is expected if a fault that terminates processes targets that node, from the moment the fault is journaled
+//! until it is healed. Servers must survive all other faults, such as partitions, pauses and disk faults.
 
 use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
 use crate::verdict::Verdict;
 use serde_json::json;
 
-/// The end of a server's process.
+/// The exit of a server process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
     pub node: String,
-    /// When it was noticed, in nanoseconds since the start of the run.
+    /// The time at which the exit was detected, in nanoseconds since the start of the run.
     pub time: u64,
-    /// What is known of the cause: status, last words.
+    /// The cause as far as it is known: the exit status and the last log lines.
     pub cause: String,
-    /// It ended with its machine, or what kept it there: that tells nothing of the server.
+    /// Whether the server went down because its host or supervisor was lost, which is not the server's fault.
     pub with_host: bool,
 }
 
-/// Judges the exits of `servers` processes that were watched. Unknown when none was.
+/// Checks the exits of `servers` monitored processes. The verdict is unknown if none was monitored.
 pub fn judge(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict {
     let excused = |exit: &Exit| {
         faults
@@ -41,12 +41,12 @@ pub fn judge(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
                 .collect::<Vec<_>>(),
         ),
         None if !lost.is_empty() => Verdict::unknown(format!(
-            "the server of {} ended with its machine by {:.1} s: {}",
+            "the server on {} went down with its machine by {:.1} s: {}",
             lost[0].node,
             ms(lost[0].time) / 1e3,
             lost[0].cause
         )),
-        None if servers == 0 => Verdict::unknown("no server's process was watched"),
+        None if servers == 0 => Verdict::unknown("no server process was monitored"),
         None => Verdict::valid(),
     };
     verdict
@@ -56,7 +56,7 @@ pub fn judge(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
 
 fn sentence(first: &Exit, faults: &[FaultWindow], count: usize) -> String {
     let mut text = format!(
-        "the server of {} had ended by {:.1} s though nobody had killed it: {}",
+        "server crash: {} exited unexpectedly (detected at {:.1} s): {}",
         first.node,
         ms(first.time) / 1e3,
         first.cause
@@ -66,7 +66,7 @@ fn sentence(first: &Exit, faults: &[FaultWindow], count: usize) -> String {
         text += &format!(" (during {} of {})", fault.kind, fault.targets.join(", "));
     }
     if count > 1 {
-        text += &format!(" ({count} servers ended so)");
+        text += &format!(" ({count} unexpected exits in total)");
     }
     text
 }
@@ -106,8 +106,8 @@ mod tests {
         let verdict = judge(&[exit("n1", 15), exit("n2", 12)], &pause, 3);
         assert_eq!(
             verdict.reason,
-            "the server of n2 had ended by 0.0 s though nobody had killed it: signal 6 (during pause of n1) (2 servers \
-             ended so)"
+            "server crash: n2 exited unexpectedly (detected at 0.0 s): signal 6 (during pause of n1) (2 unexpected \
+             exits in total)"
         );
         assert_eq!(verdict.details["unexpected_exits"], json!(2));
     }
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(verdict.valid, Validity::Unknown);
         assert_eq!(
             verdict.reason,
-            "the server of n3 ended with its machine by 0.0 s: signal 6"
+            "the server on n3 went down with its machine by 0.0 s: signal 6"
         );
         let both = [lost, exit("n1", 16)];
         assert_eq!(judge(&both, &[], 3).valid, Validity::Invalid);

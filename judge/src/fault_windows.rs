@@ -1,25 +1,27 @@
-//! When something was broken on purpose, from the fault journal: what the judges of a whole run must hold
-//! against nobody.
+//! Derives from the fault journal the intervals in which faults were active. Run-level checks tolerate outages and
+//! exits within them.
 
 use crate::history::faults::{FaultRecord, Step};
 use std::collections::BTreeMap;
 
-/// One fault from the intention to the end of its healing, in nanoseconds since the start of the run.
+/// The interval from a fault's `intend` record until it was healed, in nanoseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultWindow {
     pub kind: String,
-    /// The nodes that were hit.
+    /// The nodes that the fault targeted.
     pub targets: Vec<String>,
     pub from: u64,
-    /// [`None`]: it was never healed.
+    /// The end of the window, or [`None`] if the fault was never healed.
     pub to: Option<u64>,
-    /// The ends of the servers that it hit are its doing.
+    /// Whether the fault terminates its targets, so that their exits are expected.
     pub ends_servers: bool,
 }
 
 impl FaultWindow {
-    /// The faults that were begun, in the order of their beginnings. One that failed counts until its last
-    /// step: half of it may have taken effect. Records of what nobody intended are no faults.
+    /// Returns the windows of all faults, ordered by start time.
+    ///
+    /// A fault whose injection failed counts until its last step, because it may have partly taken effect. Records
+    /// without an `intend` step, such as unexpected exits, are not faults.
     pub fn of(records: &[FaultRecord]) -> Vec<Self> {
         let mut lives: BTreeMap<u32, Vec<&FaultRecord>> = BTreeMap::new();
         for record in records {
@@ -32,7 +34,7 @@ impl FaultWindow {
 
     fn life(records: &[&FaultRecord]) -> Option<Self> {
         let begun = records.iter().find(|record| record.step == Step::Intend)?;
-        // What took effect and then failed is what could not be healed: it goes on.
+        // A failure after the fault took effect means that healing failed, so the fault stays active.
         let had_effect = records.iter().any(|record| record.step == Step::Effective);
         let ended = records.iter().rfind(|record| match record.step {
             Step::Healed => true,

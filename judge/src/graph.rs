@@ -1,26 +1,27 @@
-//! Directed graphs, whose nodes are numbers: an order that all edges keep, strongly connected components, shortest paths.
+//! Algorithms on directed graphs with numbered nodes: topological sort, strongly connected components and shortest
+//! paths.
 //!
-//! Nothing calls itself, as a path may have millions of nodes. All walks take anything that is a [`Digraph`]: a graph as it
-//! is ([`Rows`] of edges), some of its edges, or one that remembers something of the way on which a node was reached.
+//! Nothing is recursive, because a path may have millions of nodes. The algorithms accept any [`Digraph`]: a plain
+//! graph ([`Rows`] of edges), a subgraph, or a product graph whose nodes also record how they were reached.
 
 use crate::meter::{Exhausted, Meter};
 use crate::verdict::Budget;
 use std::ops::Range;
 
-/// Nodes 0 to n - 1, each with numbered edges.
+/// A directed graph with nodes 0 to n - 1 and numbered edges.
 pub(crate) trait Digraph {
     fn nodes(&self) -> usize;
-    /// The edges of a node, by number; not all of them need lead anywhere.
+    /// Returns the numbers of a node's outgoing edges. [`follow`](Self::follow) may filter out some of them.
     fn edges_of(&self, node: u32) -> Range<usize>;
     fn follow(&self, node: u32, edge: usize) -> Option<u32>;
 
-    /// Whether an edge adds nothing to the length of a path.
+    /// Returns whether an edge has length zero.
     fn is_free(&self, _edge: usize) -> bool {
         false
     }
 }
 
-/// Lists of small things, one after the other in one piece of memory.
+/// A list of variable-length rows in one allocation (compressed sparse row layout).
 #[derive(Debug, Default)]
 pub(crate) struct Rows<T> {
     starts: Vec<u32>,
@@ -28,7 +29,7 @@ pub(crate) struct Rows<T> {
 }
 
 impl<T: Copy + Default> Rows<T> {
-    /// Each thing comes with the number of its row, where it stands behind those that came before it.
+    /// Builds `count` rows from `(row, item)` pairs. Items keep their relative order within a row.
     pub fn of(count: usize, things: impl Iterator<Item = (u32, T)> + Clone) -> Self {
         let mut starts = vec![0u32; count + 1];
         things
@@ -38,19 +39,19 @@ impl<T: Copy + Default> Rows<T> {
             starts[row + 1] += starts[row];
         }
         let mut all = vec![T::default(); starts[count] as usize];
-        // Each row is filled from its start, which then stands at the next row's start ...
+        // Each row's start serves as its write cursor, and ends up at the start of the next row ...
         things.for_each(|(row, thing)| {
             let next = &mut starts[row as usize];
             all[*next as usize] = thing;
             *next += 1;
         });
-        // ... so the starts move up by one.
+        // ... so shift the starts by one to restore them.
         starts.rotate_right(1);
         starts[0] = 0;
         Self { starts, all }
     }
 
-    /// No rows yet: they are filled one after the other.
+    /// Creates an empty list, to be filled row by row.
     pub fn new() -> Self {
         Self::with_capacity(0, 0)
     }
@@ -64,7 +65,7 @@ impl<T: Copy + Default> Rows<T> {
         }
     }
 
-    /// Rows and things for which it has room.
+    /// Returns the combined capacity for rows and items.
     pub fn capacity(&self) -> usize {
         self.starts.capacity() + self.all.capacity()
     }
@@ -96,12 +97,12 @@ impl<T: Copy + Default> Rows<T> {
         &self.all[self.range(row)]
     }
 
-    /// Where the things of a row stand among all.
+    /// Returns the range of a row's items in [`all`](Self::all).
     pub fn range(&self, row: u32) -> Range<usize> {
         self.starts[row as usize] as usize..self.starts[row as usize + 1] as usize
     }
 
-    /// All things, row by row.
+    /// Returns all items, row by row.
     pub fn all(&self) -> &[T] {
         &self.all
     }
@@ -115,7 +116,7 @@ impl<T: Copy + Default> Rows<T> {
     }
 }
 
-/// A graph: of each node the edges that leave it, with where they lead and what else is known of them.
+/// An adjacency list: each row holds the target and the label of a node's outgoing edges.
 impl<L: Copy + Default> Digraph for Rows<(u32, L)> {
     fn nodes(&self) -> usize {
         self.count()
@@ -130,8 +131,8 @@ impl<L: Copy + Default> Digraph for Rows<(u32, L)> {
     }
 }
 
-/// The nodes in an order that every edge keeps (Kahn 1962). Where there are circles, these and what they lead to are not among
-/// them. `pass` is told of each edge, after all edges to where it begins.
+/// Sorts the nodes topologically (Kahn 1962). Nodes that are on a cycle or reachable from one are omitted. `pass` is
+/// called for each edge, after all edges into its source.
 pub(crate) fn in_order(
     graph: &impl Digraph,
     mut pass: impl FnMut(u32, u32, &mut Meter) -> Result<(), Exhausted>,
@@ -163,7 +164,7 @@ pub(crate) fn in_order(
     Ok(order)
 }
 
-/// Which component each node is in. Components are numbered backwards along the edges: a path never
+/// The strongly connected component of each node. Components are numbered in reverse topological order, so a path never
 /// leads to a component with a greater number.
 #[derive(Debug)]
 pub(crate) struct Components {
@@ -176,7 +177,7 @@ impl Components {
         self.of[a as usize] == self.of[b as usize]
     }
 
-    /// Whether a node is on a circle with others.
+    /// Returns whether a node is on a cycle with other nodes.
     pub fn is_cyclic(&self, node: u32) -> bool {
         self.sizes[self.of[node as usize] as usize] > 1
     }
@@ -184,18 +185,18 @@ impl Components {
 
 const UNSEEN: u32 = u32::MAX;
 
-/// Strongly connected components (Tarjan 1972).
+/// Finds the strongly connected components (Tarjan 1972).
 pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Components, Exhausted> {
     let nodes = graph.nodes();
-    // The component, the order, the two stacks (the second of two words), the sizes.
+    // Words per node: component, lowlink, node stack, DFS stack (two words), and size.
     let room = 6 * nodes;
     meter.room::<u32>(room)?;
     let mut of = vec![UNSEEN; nodes];
-    // The lowest order reachable so far; a node whose component is known has left the stack.
+    // The lowlink of each node. A node whose component is known has left the stack.
     let mut low = vec![UNSEEN; nodes];
     let mut sizes = Vec::new();
     let mut stack: Vec<u32> = Vec::new();
-    // Nodes being walked: the node, its next edge, its own order.
+    // The DFS stack: each entry is a node, its next edge, and its discovery index.
     let mut walk: Vec<(u32, u32, u32)> = Vec::new();
     let mut order = 0;
     for root in 0..nodes as u32 {
@@ -257,19 +258,19 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
     Ok(Components { of, sizes })
 }
 
-/// Nodes, each with the edge by which it is left. The last leads to the end of a path, or to the first of a circle.
+/// A sequence of nodes, each with its outgoing edge. The last edge leads to the path's target, or closes the cycle.
 pub(crate) type Path = Vec<(u32, usize)>;
 
-/// Room for searches of shortest paths in one graph; each takes time for what it visits only.
+/// Reusable buffers for shortest-path searches in one graph. A search takes time only for the nodes that it visits.
 #[derive(Debug)]
 pub(crate) struct Paths {
-    /// Which search a node's entries belong to.
+    /// The search that last wrote each node's entries.
     search: Vec<u32>,
     length: Vec<u32>,
-    /// The node before it and the edge from there.
+    /// Each node's predecessor and the edge from it.
     before: Vec<(u32, u32)>,
     searches: u32,
-    /// Edges followed so far, in all searches.
+    /// Total number of edges followed in all searches.
     pub followed: usize,
 }
 
@@ -285,7 +286,7 @@ impl Paths {
         })
     }
 
-    /// A shortest path of at least one edge, breadth first. Only `allowed` nodes are visited.
+    /// Finds a shortest path with at least one edge by breadth-first search, visiting only `allowed` nodes.
     pub fn shortest(
         &mut self,
         graph: &impl Digraph,
@@ -298,7 +299,7 @@ impl Paths {
         let (mut level, mut next) = (vec![from], Vec::new());
         let mut length = 0;
         let mut has_begun = false;
-        // A circle comes back to where it begins, a path does not.
+        // Only a cycle may return to its start.
         if from != to {
             self.reach(from, 0, (from, 0));
         }
@@ -356,11 +357,13 @@ impl Paths {
     }
 }
 
-/// A short circle is looked for from so many nodes, until so many edges were followed.
+/// Maximum number of start nodes from which to search for a short cycle.
 const TRIED_MAX: usize = 32;
+/// No further search is started after this many edges have been followed.
 const FOLLOWED_MAX: usize = 500_000;
 
-/// The shortest of the circles through some nodes; none where the graph has no circle. No edge leads back to where it begins.
+/// Returns the shortest cycle through a sample of the nodes, or `None` if the graph is acyclic. The graph must have no
+/// self-loops.
 pub(crate) fn short_circle(
     graph: &impl Digraph,
     meter: &mut Meter,
@@ -384,7 +387,7 @@ pub(crate) fn short_circle(
     })
 }
 
-/// Of equally long ones the first stays.
+/// Replaces `known` by `other` if that is strictly shorter.
 pub(crate) fn keep_shorter<T>(known: &mut Option<Vec<T>>, other: Option<Vec<T>>) {
     let length = |path: &Option<Vec<T>>| path.as_ref().map_or(usize::MAX, Vec::len);
     if length(&other) < length(known) {
@@ -392,7 +395,7 @@ pub(crate) fn keep_shorter<T>(known: &mut Option<Vec<T>>, other: Option<Vec<T>>)
     }
 }
 
-/// A shortest path; empty if there is none. For who asks once, to tell of it.
+/// Returns a shortest path, or an empty one if there is none. This is for one-off queries, such as building a message.
 pub(crate) fn shortest(graph: &impl Digraph, from: u32, to: u32) -> Path {
     let meter = &mut Meter::new(Budget::UNLIMITED);
     let path = Paths::new(graph.nodes(), meter)

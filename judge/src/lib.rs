@@ -2,39 +2,38 @@
 //!
 //! ## Modules
 //!
-//! Start at [`history`]: what clients did and saw, and the files that keep it. A [`Checker`] turns a
-//! [`History`] into a [`Verdict`] within a [`Budget`]. Checkers do no I/O and read no clock
-//! besides the one that ends their budget: they give the same
-//! answers in a real run, in simulation and on somebody else's file.
+//! Start with [`history`], which defines operations, events and the history file format. A [`Checker`] turns a
+//! [`History`] into a [`Verdict`] within a [`Budget`]. Checkers do no I/O and read the clock only to enforce their
+//! budget, so they give the same results in a real run, in simulation and on a file from another tool.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | [`history`] | events, operations, our own file format |
-//! | [`formats`] | histories of other tools |
-//! | [`model`] | objects as one client sees them |
-//! | [`special`] | answers for some objects that need no search |
-//! | [`linearizability`] | [`Linearizable`](linearizability::Linearizable): did it look like one object? |
-//! | [`weak`] | what weaker systems promise: sequential consistency, bounded staleness, session guarantees |
-//! | [`ledger`] | [`Ledger`](ledger::Ledger): is what was acknowledged still there? |
-//! | [`store`] | what every operation does when one client at a time asks for it |
-//! | [`set_full`] | [`SetFull`](set_full::SetFull): what became of each element of a set |
-//! | [`bank`] | [`Bank`](bank::Bank): no read sees money made or lost |
-//! | [`transfers`] | [`Transfers`](transfers::Transfers): in the end none was, where there is no read of all accounts |
-//! | [`unique_ids`] | [`UniqueIds`](unique_ids::UniqueIds): no id is given twice |
-//! | [`counter_bounds`] | [`CounterBounds`](counter_bounds::CounterBounds): reads lie within what was added |
-//! | [`monotonic`] | [`Monotonic`](monotonic::Monotonic): values never go back |
-//! | [`total_queue`] | [`TotalQueue`](total_queue::TotalQueue): what goes in comes out, once |
-//! | [`kafka`], [`broadcast`] | messages: logs with offsets, and delivery to everybody |
-//! | [`timestamped`], [`adya_g2`] | transactions that tell their commit order, and those that read by a predicate |
-//! | [`long_fork`] | [`LongFork`](long_fork::LongFork): all see the writes in one order |
-//! | [`causal`] | [`Causal`](causal::Causal): whoever sees an effect sees its causes |
-//! | [`causal_reverse`] | [`CausalReverse`](causal_reverse::CausalReverse): no later write is seen without an earlier |
-//! | [`crashes`], [`log_patterns`], [`availability`] | judges of a whole run: servers, their logs, the service |
-//! | [`transactions`] | [`Transactional`](transactions::Transactional): which isolation did they have? |
-//! | [`stats`] | [`Stats`](stats::Stats): how operations ended |
-//! | [`generate`] | histories made up, right or with a planted violation |
-//! | [`explain`] | why a history is invalid: the few operations that show it, verified and drawn |
-//! | [`check_all`] | all of them, none able to spoil the others |
+//! | [`history`] | events, operations and the native file format |
+//! | [`formats`] | parsers for the history formats of other tools |
+//! | [`model`] | sequential specifications of objects |
+//! | [`special`] | linearizability algorithms for specific objects that need no search |
+//! | [`linearizability`] | [`Linearizable`](linearizability::Linearizable): the linearizability checker |
+//! | [`weak`] | weaker models: sequential consistency, bounded staleness, session guarantees |
+//! | [`ledger`] | [`Ledger`](ledger::Ledger): acknowledged writes are durable |
+//! | [`store`] | a sequential reference implementation of every operation |
+//! | [`set_full`] | [`SetFull`](set_full::SetFull): no set element is lost, stale or duplicated |
+//! | [`bank`] | [`Bank`](bank::Bank): every read of all accounts has the same total |
+//! | [`transfers`] | [`Transfers`](transfers::Transfers): the final balances are correct, for stores without atomic reads |
+//! | [`unique_ids`] | [`UniqueIds`](unique_ids::UniqueIds): no id is generated twice |
+//! | [`counter_bounds`] | [`CounterBounds`](counter_bounds::CounterBounds): counter reads lie within the bounds set by the adds |
+//! | [`monotonic`] | [`Monotonic`](monotonic::Monotonic): values never decrease |
+//! | [`total_queue`] | [`TotalQueue`](total_queue::TotalQueue): every enqueued value is dequeued exactly once |
+//! | [`kafka`], [`broadcast`] | messaging: logs with offsets, and delivery to all nodes |
+//! | [`timestamped`], [`adya_g2`] | transactions with commit timestamps, and transactions with predicate reads |
+//! | [`long_fork`] | [`LongFork`](long_fork::LongFork): all reads observe writes in the same order |
+//! | [`causal`] | [`Causal`](causal::Causal): causal consistency |
+//! | [`causal_reverse`] | [`CausalReverse`](causal_reverse::CausalReverse): no read sees a later write without an earlier one |
+//! | [`crashes`], [`log_patterns`], [`availability`] | run-level checks of server exits, server logs and availability |
+//! | [`transactions`] | [`Transactional`](transactions::Transactional): transaction isolation levels |
+//! | [`stats`] | [`Stats`](stats::Stats): counts of operation outcomes |
+//! | [`generate`] | synthetic histories, valid or with an injected violation |
+//! | [`explain`] | minimal, independently verified counterexamples for invalid histories |
+//! | [`check_all`] | runs several checkers in isolation from each other |
 
 // The README shows a whole file of tests, which `scripts/try-crate` runs.
 #![allow(clippy::test_attr_in_doctest)]

@@ -1,22 +1,23 @@
-//! What must not stand in a server's log: panics, failed assertions, broken memory.
+//! Searches server logs for panics, failed assertions and memory errors.
 //!
-//! A server may die of such a line and be back before any client notices, or go on with a thread less. So
-//! the logs are searched. Patterns are plain substrings. [`LogPatterns::except`] names lines that are always
-//! harmless, and [`LogSearch::read_except`] lets the caller excuse single lines, such as a deliberate stop
-//! at an injected disk error.
+//! A server may crash and restart before any client notices, or lose a thread and keep running, so its log is the only
+//! evidence. Patterns are plain substrings. [`LogPatterns::except`] declares lines that are always harmless, and
+//! [`LogSearch::read_except`] lets the caller excuse individual lines, such as a deliberate stop after an injected disk
+//! error.
 
 use crate::verdict::Verdict;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
-/// Of a longer line only so much is searched.
+/// Maximum number of bytes of a line to search.
 const LINE_BYTES_MAX: usize = 64 << 10;
-/// Of a line so much is shown, and of each pattern so many lines.
+/// Maximum number of characters of a matching line to report.
 const SHOWN_CHARS: usize = 300;
+/// Maximum number of matching lines to report for each category.
 const SHOWN_LINES: usize = 10;
 
-/// Pattern and what it tells.
+/// The built-in patterns, as pairs of a category and a substring.
 const STANDARD: &[(&str, &str)] = &[
     ("panic", "panicked at"),
     ("panic", "panic: "),
@@ -40,17 +41,17 @@ const STANDARD: &[(&str, &str)] = &[
     ("fatal", "unexpected signal during runtime execution"),
 ];
 
-/// What to look for.
+/// A set of patterns to search for.
 #[derive(Clone, Debug)]
 pub struct LogPatterns {
     patterns: Vec<(String, String)>,
     harmless: Vec<String>,
 }
 
-#[deprecated(note = "it is called LogSearch")]
+#[deprecated(note = "renamed to LogSearch")]
 pub type Search<'p> = LogSearch<'p>;
 
-/// Logs being searched.
+/// The accumulated results of searching logs.
 #[derive(Debug)]
 pub struct LogSearch<'p> {
     patterns: &'p LogPatterns,
@@ -65,7 +66,7 @@ pub struct LogSearch<'p> {
 /// A line that matched.
 #[derive(Clone, Debug)]
 struct Match {
-    /// What the pattern tells.
+    /// The category of the pattern.
     what: String,
     node: String,
     file: String,
@@ -74,8 +75,7 @@ struct Match {
 }
 
 impl LogPatterns {
-    /// Panics, failed assertions, broken memory and races, as programs in Rust, Go, C, C++ and Java write
-    /// them.
+    /// Returns the patterns for panics, failed assertions, memory errors and data races in Rust, Go, C, C++ and Java.
     pub fn standard() -> Self {
         let of = |(what, text): &(&str, &str)| ((*what).to_owned(), (*text).to_owned());
         Self {
@@ -84,13 +84,13 @@ impl LogPatterns {
         }
     }
 
-    /// Looks for `text` as well; `what` is what it tells, in a word.
+    /// Adds the pattern `text`. `what` is its one-word category.
     pub fn with(mut self, what: &str, text: &str) -> Self {
         self.patterns.push((what.to_owned(), text.to_owned()));
         self
     }
 
-    /// Lines with this text in them are harmless.
+    /// Ignores lines that contain `text`.
     pub fn except(mut self, text: &str) -> Self {
         self.harmless.push(text.to_owned());
         self
@@ -122,7 +122,7 @@ impl LogPatterns {
 }
 
 impl LogSearch<'_> {
-    /// Reads a log to its end. Lines need not be text, nor short.
+    /// Searches a log to its end. Lines may be arbitrarily long and need not be valid UTF-8.
     pub fn read(&mut self, node: &str, file: &str, log: impl BufRead) -> io::Result<()> {
         self.read_except(node, file, log, |_, _, _| false)
     }
@@ -176,12 +176,12 @@ impl LogSearch<'_> {
         }
     }
 
-    /// Unknown when there was no log.
+    /// Returns the verdict, which is unknown if no log was searched.
     pub fn verdict(self) -> Verdict {
         let count: u64 = self.counts.values().sum();
         let verdict = match &self.first {
             Some(found) => Verdict::invalid(found.sentence(count)),
-            None if self.files == 0 => Verdict::unknown("no server's log was kept"),
+            None if self.files == 0 => Verdict::unknown("no server log is available"),
             None => Verdict::valid(),
         };
         let shown = |found: &Match| json!({"node": found.node, "file": found.file, "line": found.line, "text": found.text});
@@ -195,9 +195,10 @@ impl LogSearch<'_> {
             .with("lines", self.lines)
             .with("matches", count)
             .with("excused", self.excused);
-        match lines.is_empty() {
-            true => verdict,
-            false => verdict.with("found", json!(lines)),
+        if lines.is_empty() {
+            verdict
+        } else {
+            verdict.with("found", json!(lines))
         }
     }
 }
@@ -228,7 +229,7 @@ impl Match {
     }
 }
 
-/// Passes over the rest of a line without keeping it.
+/// Discards the rest of the current line.
 fn skip_line(log: &mut impl BufRead) -> io::Result<()> {
     loop {
         let available = log.fill_buf()?;

@@ -1,13 +1,13 @@
-//! Long fork: reads saw writes in orders that contradict one another.
+//! Detects long forks: reads that observe writes in incompatible orders.
 //!
-//! One read saw a write to x but none to y, another saw the write to y but none to x. Each alone is fine,
-//! but no order of the two writes explains both, so this is not snapshot isolation (only parallel
-//! snapshot isolation allows it, where sites order what they write each for itself). Three reads can do it
-//! as well: x without y, y without z, z without x.
+//! One read sees a write to x but not a write to y, while another sees the write to y but not the write to x. Each is
+//! legal alone, but no order of the two writes explains both. Snapshot isolation forbids this; parallel snapshot
+//! isolation, where each site orders its own writes, allows it. A fork can also involve more reads: x without y, y
+//! without z, and z without x.
 //!
-//! Judged are registers that are written once and nil at first, and operations that read several of them
-//! at once. What a read saw was written before it, and what it did not see after it: the reads agree on an
-//! order of the writes if and only if there is no circle. A value that nobody wrote is a violation as well.
+//! The checker handles write-once registers that start as nil, and operations that read several of them atomically. A
+//! read follows the writes that it saw and precedes those that it missed, and the reads agree on an order of the writes
+//! if and only if these constraints are acyclic. Reading a value that was never written is also a violation.
 
 use crate::findings::registers::{check_written, is_fully_observed, observed, written};
 use crate::findings::{Case, Findings, Precedence, examine, who};
@@ -17,11 +17,11 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::HashMap;
 
-/// Judges reads of several registers, in time linear in the number of registers read.
+/// The long fork checker. It is linear in the number of registers read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LongFork;
 
-/// What stands in the order.
+/// A node of the precedence graph.
 #[derive(Clone, Copy)]
 enum ReadOrWrite<'a> {
     /// The write of a register.
@@ -56,7 +56,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
             let first = *writers.entry(key).or_insert(operation);
             if !std::ptr::eq(first, operation) {
                 return Ok(Verdict::unknown(format!(
-                    "key {key} is written more than once, by {} and by {}: who saw which write is not clear",
+                    "key {key} is written more than once, by {} and by {}; this model requires each key to be written only once",
                     who(first),
                     who(operation)
                 )));
@@ -66,10 +66,8 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
     let (mut order, mut items) = (Precedence::default(), Vec::new());
     let mut writes: HashMap<&Key, u32> = HashMap::new();
     let mut reads = 0u64;
-    let mut findings = Findings::of(&[
-        ("forks", "circles of reads disagree"),
-        ("unexpected", "values were read that nobody wrote"),
-    ]);
+    let mut findings =
+        Findings::of(&[("forks", "long forks"), ("unexpected", "unexpected values")]);
     for operation in operations {
         let observed = observed(operation);
         meter.work(1 + observed.len())?;
@@ -101,7 +99,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
     if let Some(circle) = order.circle(meter)? {
         let mut circle: Vec<ReadOrWrite<'_>> =
             circle.iter().map(|node| items[*node as usize]).collect();
-        // It begins with what its first read saw.
+        // Start the cycle at the write that its first read saw.
         if let Some(ReadOrWrite::Read(_)) = circle.first() {
             circle.rotate_right(1);
         }
@@ -114,11 +112,11 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
     Ok(verdict.with("reads", reads))
 }
 
-/// In a circle each write is followed by a read that saw it, and each read by a write that it did not see.
+/// Describes a cycle, in which each write is followed by a read that saw it, and each read by a write that it missed.
 fn told<'a>(circle: &[ReadOrWrite<'a>], writers: &Writers<'a>) -> Case {
     let writer = |key| match writers.get(key) {
         Some(writer) => format!("written by {}", who(writer)),
-        None => "written by nobody".to_owned(),
+        None => "never written".to_owned(),
     };
     let mut named = Vec::new();
     let mut texts = Vec::new();
@@ -136,5 +134,5 @@ fn told<'a>(circle: &[ReadOrWrite<'a>], writers: &Writers<'a>) -> Case {
             named.push(read);
         }
     }
-    Case::new(texts.join(", and "), named)
+    Case::new(format!("long fork: {}", texts.join(", and ")), named)
 }

@@ -1,9 +1,9 @@
-//! A budget in use: how much time and memory a judgement has taken, and what it was about when either ran out.
+//! Tracks a check's time and memory against its budget, and records the stage at which either ran out.
 
 use crate::verdict::Budget;
 use std::time::{Duration, Instant};
 
-/// Units of work, of well under a microsecond each, between two looks at the clock.
+/// Units of work between two deadline checks. A unit takes well under a microsecond.
 const WORK_PER_LOOK: usize = 1 << 13;
 
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub(crate) struct Meter {
     stage: &'static str,
 }
 
-/// Why a judgement could not go on.
+/// The reason why a check had to stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Exhausted {
     #[error("time ran out after {:.1} s while {stage}", after.as_secs_f64())]
@@ -25,7 +25,7 @@ pub(crate) enum Exhausted {
         stage: &'static str,
     },
     #[error(
-        "memory ran out: {stage} would take {needed_mib} MiB of memory, {allowed_mib} MiB are allowed"
+        "memory ran out: {stage} would take {needed_mib} MiB, but the limit is {allowed_mib} MiB"
     )]
     Memory {
         needed_mib: usize,
@@ -43,17 +43,17 @@ impl Meter {
             memory: 0,
             memory_max: budget.memory,
             work_to_look: WORK_PER_LOOK,
-            stage: "beginning",
+            stage: "starting",
         }
     }
 
-    /// Names what is done next, for the sentence that says how far the judgement came.
+    /// Sets the current stage, which is reported if the budget runs out, and checks the deadline.
     pub fn stage(&mut self, stage: &'static str) -> Result<(), Exhausted> {
         self.stage = stage;
         self.look()
     }
 
-    /// Accounts for work that is done or about to be done.
+    /// Accounts for `units` of work, and periodically checks the deadline.
     #[inline]
     pub fn work(&mut self, units: usize) -> Result<(), Exhausted> {
         if units < self.work_to_look {
@@ -74,7 +74,7 @@ impl Meter {
         })
     }
 
-    /// Asks for room for `count` things of type `T` before they are allocated.
+    /// Reserves memory for `count` values of type `T`. Call this before allocating them.
     pub fn room<T>(&mut self, count: usize) -> Result<(), Exhausted> {
         self.memory += count * size_of::<T>();
         if self.memory <= self.memory_max {
@@ -87,12 +87,12 @@ impl Meter {
         })
     }
 
-    /// Says that what [`room`](Self::room) allowed was given back.
+    /// Releases memory that was reserved by [`reserve`](Self::reserve).
     pub fn give_back<T>(&mut self, count: usize) {
         self.memory = self.memory.saturating_sub(count * size_of::<T>());
     }
 
-    /// All room that is asked for meanwhile is given back in the end.
+    /// Runs `f`, then releases all memory that it reserved.
     pub fn lend<R>(&mut self, borrower: impl FnOnce(&mut Self) -> R) -> R {
         let before = self.memory;
         let result = borrower(self);
@@ -125,7 +125,7 @@ mod tests {
         assert!(meter.stage("looking for cycles").is_err());
         assert_eq!(
             meter.room::<u64>(1 << 18).unwrap_err().to_string(),
-            "memory ran out: looking for cycles would take 2 MiB of memory, 1 MiB are allowed"
+            "memory ran out: looking for cycles would take 2 MiB, but the limit is 1 MiB"
         );
         let error = (0..).find_map(|_| meter.work(1).err()).unwrap();
         assert_eq!(

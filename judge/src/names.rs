@@ -1,7 +1,7 @@
 //! Enums whose variants have names in files and on the command line.
 
-/// Declares such an enum in one table: each variant with its name, and other names that are understood. Gives it `ALL`,
-/// `name`, `Display` and `FromStr`, whose error lists what is known.
+/// Declares an enum from a table of variants, each with its name and optional aliases. Generates `ALL`, `name`,
+/// `Display`, and a `FromStr` whose error lists the valid names.
 macro_rules! named {
     (
         $(#[$attribute:meta])*

@@ -1,4 +1,4 @@
-//! Checkers by the names of what they judge.
+//! Looks up checkers by model name.
 
 use crate::convergent_counter::ConvergentCounter;
 use crate::model::{self, Model};
@@ -11,85 +11,85 @@ use crate::{
     weak,
 };
 
-/// Models that [`checkers_for`] knows, with what they judge.
+/// The models that [`checkers_for`] accepts, with their descriptions.
 pub const MODELS: &[(&str, &str)] = &[
     (
         "adya-g2",
-        "insert, unless a predicate finds a row of the key: at most one succeeds",
+        "insert a row unless a predicate read finds one for the key; at most one insert may succeed",
     ),
     (
         "bank",
-        "transfer and read-all: every read of all accounts shows the same total; `bank=TOTAL` says which, `bank=overdrafts` allows debts",
+        "transfer and read-all; every read of all accounts must have the same total; `bank=TOTAL` sets the total, `bank=overdrafts` allows negative balances",
     ),
     (
         "bounded-staleness",
-        "linearizable, but reads may be old: bounded-staleness=DURATION (else 1s), with :MODEL if it is not cas-register",
+        "linearizable, except that reads may be stale by up to bounded-staleness=DURATION (default 1s); append :MODEL for a model other than cas-register",
     ),
     (
         "broadcast",
-        "broadcast (or add) and list: in the end every process has every acknowledged message",
+        "broadcast (or add) and list; every process must eventually have every acknowledged message",
     ),
     (
         "cas-register",
-        "read, write and cas of single values; linearizable, at first nil, or what `=` says: cas-register=0",
+        "read, write and cas of single values; linearizable; initially nil, or as given: cas-register=0",
     ),
     (
         "causal",
-        "reads and writes of unique values: whoever sees an effect sees its causes",
+        "reads and writes of unique values; a read that sees a write must also see the writes that it depends on",
     ),
     (
         "causal-reverse",
-        "registers written once, or sets: no write is seen without those acknowledged before it",
+        "write-once registers or sets; a read that sees a write must also see the writes acknowledged before it",
     ),
     (
         "counter",
-        "add and read of numbers; linearizable, at first 0",
+        "add and read of numbers; linearizable; initially 0",
     ),
     (
         "counter-bounds",
-        "add and read of numbers: each read lies between what was added and what may have been",
+        "add and read of numbers; each read must lie between the acknowledged adds and the possible ones",
     ),
     (
         "fenced-lock",
-        "acquire and release of locks whose tokens grow; linearizable",
+        "acquire and release of locks with increasing fencing tokens; linearizable",
     ),
     (
         "fifo-queue",
-        "enqueue and dequeue, nil: it was empty; linearizable",
+        "enqueue and dequeue (nil if empty); linearizable",
     ),
-    ("g-counter", "the same as pn-counter"),
+    ("g-counter", "same as pn-counter"),
     (
         "kafka",
         "send and poll, by offset or with Jepsen's assign, subscribe and transactions: no record is lost, duplicated, skipped, reordered or polled uncommitted; `kafka=allow-unseen`: the last records need not be polled",
     ),
     (
         "key-value",
-        "read, write, delete, cas and concat of single values; linearizable, at first nil",
+        "read, write, delete, cas and concat of single values; linearizable; initially nil",
     ),
     (
         "ledger",
-        "append and list: what was acknowledged must be there in the end, once and in order",
+        "append and list; every acknowledged append must be in the final list, once and in order",
     ),
     (
         "linearizable-bank",
-        "transfer and reads of accounts, without overdrafts; linearizable, at first nil, or linearizable-bank=0:100,1:0",
+        "transfer and reads of accounts, without overdrafts; linearizable; initially nil, or as given: linearizable-bank=0:100,1:0",
     ),
     (
         "list-append",
         "transactions that append to lists and read them; strict-serializable, or list-append=MODEL",
     ),
-    ("log", "append and list; linearizable, at first empty"),
+    ("log", "append and list; linearizable; initially empty"),
     (
         "long-fork",
-        "registers written once: all reads of several see the writes in one order",
+        "write-once registers; all multi-key reads must observe the writes in the same order",
     ),
     (
         "monotonic",
-        "read of numbers that may only grow; `monotonic=process`: as each process sees them",
+        "read of numbers that must never decrease; `monotonic=process` checks each process separately",
     ),
     (
         "multi-register",
-        "transactions and single reads and writes over all registers together; linearizable, at first nil, or multi-register=x:1,y:2",
+        "transactions and single reads and writes, with all registers as one object; linearizable; initially nil, or as given: multi-register=x:1,y:2",
     ),
     (
         "mutex",
@@ -97,11 +97,11 @@ pub const MODELS: &[(&str, &str)] = &[
     ),
     (
         "pn-counter",
-        "add and read of numbers, eventually consistent: only the final reads must show every acknowledged add",
+        "add and read of numbers, eventually consistent: only the final reads must include every acknowledged add",
     ),
     (
         "register",
-        "read and write of single values; linearizable, at first nil, or what `=` says: register=0",
+        "read and write of single values; linearizable; initially nil, or as given: register=0",
     ),
     (
         "rw-register",
@@ -109,41 +109,41 @@ pub const MODELS: &[(&str, &str)] = &[
     ),
     (
         "semaphore",
-        "acquire and release of permits, as many as in semaphore=N (else 1); linearizable",
+        "acquire and release of permits; semaphore=N sets their number (default 1); linearizable",
     ),
     (
         "sequential",
-        "each object sequentially consistent, with :MODEL if it is not cas-register",
+        "sequential consistency of each object; append :MODEL for a model other than cas-register",
     ),
     (
         "session",
-        "read your writes, monotonic reads, monotonic writes, writes follow reads, of registers with unique values; or session=SOME,MORE",
+        "read your writes, monotonic reads, monotonic writes and writes follow reads, on registers with unique values; session=A,B selects some of them",
     ),
     (
         "set",
-        "add, remove and list of numbers; linearizable, at first empty",
+        "add, remove and list of numbers; linearizable; initially empty",
     ),
     (
         "set-full",
-        "add and list: what became of each element; `set-full=linearizable`: seen at once, too",
+        "add and list; no element may be lost; `set-full=linearizable` also forbids stale reads",
     ),
-    ("stack", "push and pop, nil: it was empty; linearizable"),
+    ("stack", "push and pop (nil if empty); linearizable"),
     (
         "timestamped",
-        "transactions of registers that read their commit-ts and start-ts; serializable in that order, or timestamped=snapshot-isolation",
+        "register transactions that read their commit-ts and start-ts; serializable in that order, or timestamped=snapshot-isolation",
     ),
     (
         "total-queue",
-        "enqueue and dequeue: what was put in comes out, once, in any order; `total-queue=at-least-once` allows repeats",
+        "enqueue and dequeue; every value must be dequeued exactly once, in any order; `total-queue=at-least-once` allows duplicates",
     ),
     (
         "transfers",
-        "transfer, and reads of single accounts: in the end they hold what there was at first; `transfers=TOTAL` says how much",
+        "transfer and reads of single accounts; the final balances must add up to the initial total; `transfers=TOTAL` sets the total",
     ),
-    ("unique-ids", "generate: no id is given twice"),
+    ("unique-ids", "generate; no id may be returned twice"),
     (
         "watch",
-        "publish, remove and watch: every event once and in order, unless it is said to be compacted",
+        "publish, remove and watch; every event must be delivered once and in order, unless it is reported as compacted",
     ),
 ];
 
@@ -151,8 +151,8 @@ pub const MODELS: &[(&str, &str)] = &[
 pub enum UnknownModel {
     #[error("{}; known: {known} (join several with +)", unknown(name))]
     Name { name: String, known: String },
-    /// There is such a model, but not with what stands behind its name.
-    #[error("model {name:?} can't be had like this; {base}: {help}")]
+    /// The model exists, but its argument is invalid.
+    #[error("invalid argument in model {name:?}; {base}: {help}")]
     Argument {
         name: String,
         base: &'static str,
@@ -162,7 +162,7 @@ pub enum UnknownModel {
 
 fn unknown(name: &str) -> String {
     match name {
-        "" => "no model is named".to_owned(),
+        "" => "no model was specified".to_owned(),
         name => format!("unknown model {name:?}"),
     }
 }
@@ -187,8 +187,8 @@ impl UnknownModel {
     }
 }
 
-/// The checkers that judge a history of `model`, as named in its header: one model, or several joined
-/// by `+`, each with its argument after `=` where it takes one. Statistics come first.
+/// Returns the checkers for `model`, which has the syntax of a history header: one or more model names joined by `+`,
+/// each optionally followed by `=` and an argument. The first checker is always [`Stats`](stats::Stats).
 pub fn checkers_for(model: &str) -> Result<Vec<Box<dyn Checker>>, UnknownModel> {
     let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(stats::Stats)];
     for name in model.split('+').map(str::trim) {
@@ -205,7 +205,7 @@ pub fn checkers_for(model: &str) -> Result<Vec<Box<dyn Checker>>, UnknownModel> 
     Ok(checkers)
 }
 
-/// A checker that is no search for an order.
+/// Looks up a checker that does not search for an order.
 fn without_search(name: &str, argument: Option<&str>) -> Option<Box<dyn Checker>> {
     Some(match (name, argument) {
         ("adya-g2", None) => Box::new(adya_g2::AdyaG2),
@@ -240,7 +240,7 @@ fn without_search(name: &str, argument: Option<&str>) -> Option<Box<dyn Checker>
     })
 }
 
-/// Judges by any model whether it looks like one object.
+/// Builds a linearizability checker for any model.
 struct Linearizable;
 
 impl model::Visitor for Linearizable {
@@ -270,8 +270,8 @@ mod tests {
         let error = checkers_for("semaphore=x").map(|_| ()).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "model \"semaphore=x\" can't be had like this; semaphore: acquire and release of permits, \
-             as many as in semaphore=N (else 1); linearizable"
+            "invalid argument in model \"semaphore=x\"; semaphore: acquire and release of permits; \
+             semaphore=N sets their number (default 1); linearizable"
         );
         for right in [
             "semaphore=3",

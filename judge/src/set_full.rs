@@ -1,21 +1,20 @@
-//! Sets that only grow, element by element: when was it known to be there, and who did not see it?
+//! Checks grow-only sets element by element: when was each element known to exist, and which reads missed it?
 //!
-//! An element is *known* from the moment at which its add was acknowledged or a read that saw it ended,
-//! whichever came first. From then on every read that begins must see it. The outcomes:
+//! An element is *known* once its add is acknowledged or a read that contains it completes, whichever comes first.
+//! Every read that begins afterwards must contain it. Each element has one of these outcomes:
 //!
-//! - *lost*: a read that began after it was known lacks it, and every read that saw it had ended when
-//!   that read began;
-//! - *stable*: seen, and not lost. It is *stale* if some read that began after it was known lacked it.
-//!   Its visibility latency is the time from when it was known to the beginning of the last such read;
-//! - *never read*: neither seen nor lost, as no read began after it was known.
+//! - *lost*: a read that began after it was known misses it, and every read that contains it completed before that read
+//!   began;
+//! - *stable*: read, and not lost. It is also *stale* if some read that began after it was known misses it. Its
+//!   visibility latency is the time from when it was known to the start of the last such read;
+//! - *never read*: neither read nor lost, because no read began after it was known.
 //!
-//! Elements that are there twice in one read, and elements that nobody had asked for (or whose add was
-//! declared failed), are violations. Stale reads are those of a set that promises no more than to show
-//! everything in the end, unless it is to be [`linearizable`](SetFull::linearizable). Reads are judged
-//! for each element alone: two reads that each lack what the other has are found by the model `set`.
+//! Duplicates within a read are violations, as are elements that were never added or whose add failed. Stale reads are
+//! allowed, as in an eventually consistent set, unless the checker is [`linearizable`](SetFull::linearizable). Elements
+//! are checked independently, so two reads that each miss an element of the other are detected only by the `set` model.
 //!
-//! Elements that somebody removed are left out. Definitions as in Jepsen's `set-full`, except that a
-//! read which was still open when the element was last missed counts as having seen it afterwards.
+//! Removed elements are ignored. The definitions follow Jepsen's `set-full`, except that a read that was still pending
+//! when the element was last missed counts as having seen it afterwards.
 
 use crate::findings::{Case, Findings, examine, quantiles, who};
 use crate::history::Operation;
@@ -26,10 +25,10 @@ use rustc_hash::FxHashMap;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// How many elements of a kind the details list.
+/// Maximum number of elements of each kind to list in the details.
 const LISTED: usize = 20;
 
-/// Judges `add` and `list`, in time linear in the number of elements read, apart from sorting.
+/// Checks `add` and `list` operations. Apart from sorting, it is linear in the number of elements read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetFull {
     linearizable: bool,
@@ -44,7 +43,7 @@ struct Set<'a> {
     reads: Vec<&'a Operation<'a>>,
 }
 
-/// The elements that somebody added. Several adds of one count as one that lasts from the first invocation to
+/// The elements that were added. Several adds of the same element count as one that lasts from the first invocation to
 /// the first acknowledgement.
 #[derive(Default)]
 struct Elements<'a> {
@@ -61,20 +60,20 @@ struct Element<'a> {
     failed: bool,
     /// The earliest acknowledgement of an add.
     acknowledged: Option<At<'a>>,
-    /// Of the reads that saw it: the one that ended first and the one that ended last.
+    /// The first read to complete that contains the element. `last_seen` is the last one.
     first_seen: Option<At<'a>>,
     last_seen: Option<At<'a>>,
-    /// The last read, by its invocation, that lacked it.
+    /// The last read, in invocation order, that misses the element.
     last_missed: Option<At<'a>>,
 }
 
-/// What became of the elements.
+/// The outcomes of all elements.
 #[derive(Default)]
 struct Outcomes {
     attempted: u64,
     acknowledged: u64,
     stable: u64,
-    /// Seen though the add was never acknowledged.
+    /// Elements that were read although their add was never acknowledged.
     recovered: u64,
     never_read: Vec<i64>,
     lost: Vec<i64>,
@@ -88,7 +87,7 @@ impl SetFull {
         Self::default()
     }
 
-    /// Stale reads are violations too.
+    /// Treats stale reads as violations too.
     pub fn linearizable(self) -> Self {
         Self { linearizable: true }
     }
@@ -100,10 +99,10 @@ impl SetFull {
     ) -> Result<Verdict, Exhausted> {
         let mut sets = collect(operations);
         let mut findings = Findings::of(&[
-            ("lost", "elements are lost"),
+            ("lost", "lost elements"),
             ("duplicated", "duplicates in reads"),
-            ("unexpected", "elements are there that nobody had added"),
-            ("stale", "elements were read too late"),
+            ("unexpected", "unexpected elements"),
+            ("stale", "stale elements"),
         ]);
         let mut outcomes = Outcomes::default();
         let mut reads = 0;
@@ -143,7 +142,7 @@ impl SetFull {
         outcomes.attempted += 1;
         outcomes.acknowledged += u64::from(element.acknowledged.is_some());
         let known = element.known();
-        // Only a read that began after it was known tells anything by lacking it.
+        // A miss counts only if the read began after the element was known.
         let missed = element
             .last_missed
             .filter(|(at, _)| known.is_some_and(|(known, _)| known < *at));
@@ -164,7 +163,7 @@ impl SetFull {
             outcomes.lost_ms.push(gone);
             findings.add("lost", || {
                 let text = format!(
-                    "element {value} of set {key} is lost: {}, then {}, and nobody saw it after that",
+                    "lost element {value} in set {key}: {}, then {}, and no later read returned it",
                     element.knowledge(),
                     without()
                 );
@@ -178,7 +177,7 @@ impl SetFull {
         if self.linearizable {
             findings.add_weighed("stale", (latency * 1e6) as u128, || {
                 let text = format!(
-                    "element {value} of set {key} was read too late: {}, but {}",
+                    "stale read of element {value} in set {key}: {}, but {}",
                     element.knowledge(),
                     without()
                 );
@@ -213,7 +212,7 @@ impl Checker for SetFull {
 }
 
 impl<'a> Element<'a> {
-    /// Since when it is certainly there, and the operation that shows it.
+    /// Returns the position from which the element is known to exist, and the operation that proves it.
     fn known(&self) -> Option<At<'a>> {
         let both = self.acknowledged.into_iter().chain(self.first_seen);
         both.min_by_key(|(at, _)| *at)
@@ -222,10 +221,10 @@ impl<'a> Element<'a> {
     fn knowledge(&self) -> String {
         match (self.known(), self.acknowledged) {
             (Some((known, _)), Some((at, add))) if known == at => {
-                format!("the add of {} was acknowledged", who(add))
+                format!("the add by {} was acknowledged", who(add))
             }
             (Some((_, read)), _) => format!("{} read it", who(read)),
-            (None, _) => "nobody knew of it".to_owned(),
+            (None, _) => "it was never acknowledged or read".to_owned(),
         }
     }
 }
@@ -265,13 +264,14 @@ impl Outcomes {
     }
 }
 
-/// Whether an operation shows that its object is no set: counters are read as single values, lists are appended to.
+/// Returns whether an operation proves that its key is not a set: counters are read as single values, and lists are
+/// appended to.
 fn is_of_another(operation: &Operation<'_>) -> bool {
     matches!(operation.op(), Op::Read { .. } if operation.is_ok())
         || matches!(operation.op(), Op::Append { .. } if operation.failure().is_none())
 }
 
-/// The sets of a history.
+/// Groups the operations by set.
 fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Set<'a>> {
     let mut sets: BTreeMap<&Key, Set<'_>> = BTreeMap::new();
     let mut others: HashSet<&Key> = HashSet::new();
@@ -299,7 +299,7 @@ impl<'a> Set<'a> {
         match self.elements.place(value) {
             Some(place) => {
                 let element = &mut self.elements.all[place];
-                // An add that may have happened replaces one that did not.
+                // An add that may have taken effect replaces one that failed.
                 if element.failed && !failed {
                     element.add = operation;
                     element.failed = false;
@@ -333,7 +333,7 @@ impl<'a> Elements<'a> {
     }
 }
 
-/// Goes through the reads of a set: who saw which element, and who lacked it last.
+/// Scans the reads of a set, and records for each element the reads that saw it and the last read that missed it.
 fn observe<'a>(
     key: &Key,
     set: &mut Set<'a>,
@@ -341,11 +341,11 @@ fn observe<'a>(
     meter: &mut Meter,
 ) -> Result<(), Exhausted> {
     let elements = &mut set.elements;
-    // For each element the number of the read that has just seen it; also of those that nobody added.
+    // The number of the latest visited read that contains each element, including elements that were never added.
     let mut seen: Vec<usize> = vec![usize::MAX; elements.all.len()];
     let mut strangers: HashMap<i64, usize> = HashMap::new();
-    // Elements whose last miss is still to be found. The reads come from the last to the first, and an
-    // element stays only while reads see it: so all of this is no longer than the reads are together.
+    // Elements whose last miss has not been found yet. Reads are visited from last to first, and an element stays only
+    // while they contain it, so the total work is bounded by the total size of the reads.
     let mut wanted: Vec<u32> = (0..elements.all.len() as u32).collect();
     for (number, read) in set.reads.iter().enumerate().rev() {
         let (Some(Ret::List(items)), Some(ended)) = (read.ret(), read.completed_at) else {
@@ -362,7 +362,10 @@ fn observe<'a>(
                 findings.add("duplicated", || {
                     let add = place.map(|place| elements.all[place].add);
                     let added = add.map_or(String::new(), |add| format!(", added by {}", who(add)));
-                    let text = format!("{} read {value} twice in set {key}{added}", who(read));
+                    let text = format!(
+                        "duplicate element: {} read {value} twice in set {key}{added}",
+                        who(read)
+                    );
                     Case::new(text, add.into_iter().chain([*read]))
                 });
                 continue;
@@ -401,29 +404,34 @@ fn unexpected<'a>(
     let reader = who(read);
     match element {
         None => {
-            let text = format!("{reader} read {value} in set {key}, which nobody ever added");
+            let text = format!(
+                "unexpected element: {reader} read {value} in set {key}, which was never added"
+            );
             Case::new(text, [read])
         }
         Some(element) => {
             let adder = who(element.add);
-            let text = match element.failed {
-                true => {
-                    format!("{reader} read {value} in set {key}, but the add of {adder} failed")
-                }
-                false => format!("{reader} read {value} in set {key} before {adder} added it"),
+            let text = if element.failed {
+                format!(
+                    "unexpected element: {reader} read {value} in set {key}, but the add by {adder} failed"
+                )
+            } else {
+                format!(
+                    "unexpected element: {reader} read {value} in set {key} before {adder} added it"
+                )
             };
             Case::new(text, [element.add, read])
         }
     }
 }
 
-/// Milliseconds from when `witness` ended to when `read` began.
+/// Returns the milliseconds from the completion of `witness` to the invocation of `read`.
 fn began_after(witness: &Operation<'_>, read: &Operation<'_>) -> f64 {
     let known = witness.completion.map_or(0, |event| event.time);
     read.invocation.time.saturating_sub(known) as f64 / 1e6
 }
 
-/// Milliseconds between the ends of two operations.
+/// Returns the milliseconds between the completions of two operations.
 fn ms_between(earlier: &Operation<'_>, later: &Operation<'_>) -> f64 {
     let end = |operation: &Operation<'_>| operation.completion.map_or(0, |event| event.time);
     end(later).saturating_sub(end(earlier)) as f64 / 1e6

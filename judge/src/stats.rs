@@ -1,4 +1,4 @@
-//! Counts outcomes, and refuses to call a run good in which a kind of operation never succeeded.
+//! Counts operation outcomes. The verdict is unknown if some kind of operation never succeeded.
 
 use crate::history::Operation;
 use crate::verdict::{Budget, Checker, Verdict};
@@ -8,38 +8,40 @@ use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-/// Reasons that are told one by one, and how much of each.
+/// Maximum number of error reasons to list individually.
 const REASONS: usize = 10;
+/// Maximum number of characters of a reason.
 const REASON_CHARS: usize = 160;
-/// The reason of an operation whose end is not in the history.
+/// The reason reported for an operation that has no completion.
 const OPEN: &str = "not ended when the history ended";
 
 const ONLY_NIL_READS: &str =
     "every successful read returned nil and was ignored; --nil-reads seen checks them";
 
-/// Returns why a check of objects is unknown when none of their operations counts as successful.
+/// Returns the unknown verdict for a check in which no operation counts as successful.
 pub(crate) fn nothing_succeeded(has_ignored_nil_reads: bool) -> Verdict {
     Verdict::unknown(if has_ignored_nil_reads {
         ONLY_NIL_READS
     } else {
-        "no operation of this model succeeded: nothing was shown"
+        "no operation of this model succeeded, so nothing was checked"
     })
 }
 
-/// How the operations of one kind ended.
+/// The outcome counts for one kind of operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
     pub ok: u64,
     pub fail: u64,
-    /// Unknown, also those that were open when the history ended.
+    /// Operations with an unknown outcome, including those still pending at the end of the history.
     pub info: u64,
 }
 
-/// Unknown if there was no operation, or if some kind of operation never succeeded; else valid.
+/// A checker that returns unknown if there are no operations or some kind of operation never succeeded, and valid
+/// otherwise.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 
-/// Counts by kind of operation.
+/// Counts the outcomes of each kind of operation.
 pub fn counts<'a>(operations: &[Operation<'a>]) -> BTreeMap<&'static str, Counts> {
     // There are few kinds, so a linear search is faster than a map.
     let mut kinds: Vec<(&'static str, Counts)> = Vec::new();
@@ -60,7 +62,7 @@ pub fn counts<'a>(operations: &[Operation<'a>]) -> BTreeMap<&'static str, Counts
     kinds.into_iter().collect()
 }
 
-/// Why operations did not end well, in their clients' words: the most frequent reasons, and all others together.
+/// Counts unsuccessful operations by the reason that their client reported. Rare reasons are grouped under `others`.
 pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Counts> {
     let mut reasons: HashMap<&str, Counts> = HashMap::new();
     for operation in operations {
@@ -75,9 +77,10 @@ pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Counts> {
     reasons.sort_by_key(|(reason, counts)| (Reverse(counts.fail + counts.info), *reason));
     let mut errors: BTreeMap<String, Counts> = BTreeMap::new();
     for (position, (reason, counts)) in reasons.into_iter().enumerate() {
-        let reason = match position < REASONS {
-            true => shakedown_text::shown::short(reason, REASON_CHARS),
-            false => "others".into(),
+        let reason = if position < REASONS {
+            shakedown_text::shown::short(reason, REASON_CHARS)
+        } else {
+            "others".into()
         };
         let errors = errors.entry(reason.into_owned()).or_default();
         errors.fail += counts.fail;
@@ -156,7 +159,7 @@ mod tests {
     use super::*;
     use crate::{Event, Key, ProcessId, Reason};
 
-    /// One read after the other; nothing: it has no end.
+    /// Checks a history of sequential reads with the given completions. `None` leaves a read pending.
     fn verdict(ends: Vec<Option<Phase>>) -> Verdict {
         let mut history = History::default();
         for (process, end) in ends.into_iter().enumerate() {
@@ -184,7 +187,7 @@ mod tests {
         assert_eq!(errors[ended], json!({"fail": 1, "info": 2}));
         assert_eq!(errors["refused"], json!({"fail": 1, "info": 0}));
         assert_eq!(errors[OPEN], json!({"fail": 0, "info": 1}));
-        // Of many reasons the rare ones are counted together.
+        // Rare reasons are grouped when there are too many.
         ends.extend((0..REASONS).map(|number| fail(&format!("status {number}"))));
         let errors = verdict(ends).details["errors"].clone();
         assert_eq!(errors.as_object().unwrap().len(), REASONS + 1);

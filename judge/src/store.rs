@@ -1,11 +1,12 @@
-//! The reference store: what every operation does when one client at a time asks for it.
+//! The reference store: a sequential implementation of every operation.
 //!
-//! The measure for systems and simulations: the harness's own null system answers from it, simulated clients run
-//! against it, and tests compare others with it. Objects of different kinds under one key are different objects,
-//! but a counter is a register that holds a number, and a balance is one that must not become negative.
+//! It defines the expected behavior of systems and simulations. The harness's null system serves requests from it,
+//! simulated clients run against it, and tests compare other stores with it. Objects of different types under the same
+//! key are independent, except that a counter is a register that holds a number, and a balance is a counter that must
+//! not become negative.
 //!
-//! Most operations say by their name what they work on. Where one name serves two kinds of object, the key says which:
-//! keys are numbered in blocks of [`BLOCK`], and some blocks are for [`LISTS`], [`SETS`], [`SEMAPHORES`] or
+//! Most operations imply the type of their object. Where one operation serves two types, the key decides: keys are
+//! divided into blocks of size [`BLOCK`], and some blocks are reserved for [`LISTS`], [`SETS`], [`SEMAPHORES`] or
 //! [`COUNTERS`].
 
 use crate::{Key, Mop, Op, Reason, Ret, Seen, Value};
@@ -13,43 +14,43 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Keys are numbered in blocks of this size.
+/// The number of keys in a block.
 pub const BLOCK: i64 = 1 << 40;
-/// Keys whose reads within transactions read lists.
+/// Keys that transactions read as lists.
 pub const LISTS: Range<i64> = BLOCK..16 * BLOCK;
-/// Keys to which [`Op::Add`] adds an element and of which [`Op::List`] lists the elements.
+/// Keys of sets: [`Op::Add`] inserts an element and [`Op::List`] returns the elements.
 pub const SETS: Range<i64> = 16 * BLOCK..32 * BLOCK;
-/// Keys of locks with several permits: one more in each block. All other locks have one.
+/// Keys of locks with several permits: two in the first block and one more in each following block. All other locks
+/// have one.
 pub const SEMAPHORES: Range<i64> = 32 * BLOCK..48 * BLOCK;
 
-/// Keys of registers that hold 0 at first, and not nothing.
+/// Keys of registers whose initial value is 0 instead of nil.
 pub const COUNTERS: Range<i64> = 48 * BLOCK..64 * BLOCK;
-/// Keys of streams, where [`Op::Remove`] takes back what was published, and that is an event too.
+/// Keys of streams, where [`Op::Remove`] retracts a published value and produces an event of its own.
 pub const STREAMS: Range<i64> = 79 * BLOCK..80 * BLOCK;
 
-/// The blocks of objects that transactions, transfers and reads of several use together.
+/// The blocks whose keys are used in multi-key operations: transactions, transfers and multi-key reads.
 const TOGETHER: [i64; 6] = [3, 66, 72, 73, 75, 77];
 
-/// Whether the object of this key is used together with others, in one operation. A store that divides its keys may have to
-/// keep these in one part.
+/// Returns whether this key is used in multi-key operations. A sharded store may have to keep such keys in one shard.
 pub fn is_used_with_others(key: &Key) -> bool {
     matches!(key, Key::Int(number) if TOGETHER.contains(&number.div_euclid(BLOCK)))
 }
 
-/// What a key names, where the operation does not tell.
+/// The type of a key's object, for operations that do not imply it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// A register, which may hold a number.
     Register,
-    /// A register that holds 0 at first.
+    /// A register whose initial value is 0.
     Counter,
     List,
     Set,
-    /// A semaphore with so many permits.
+    /// A semaphore with the given number of permits.
     Semaphore(i64),
 }
 
-/// What a key names. Keys that are no numbers are registers.
+/// Returns the type of a key's object. Non-numeric keys are registers.
 pub fn shape(key: &Key) -> Shape {
     match key {
         Key::Int(number) if LISTS.contains(number) => Shape::List,
@@ -62,12 +63,12 @@ pub fn shape(key: &Key) -> Shape {
     }
 }
 
-/// Whether a key is one of [`STREAMS`].
+/// Returns whether a key is in [`STREAMS`].
 pub fn is_stream(key: &Key) -> bool {
     matches!(key, Key::Int(number) if STREAMS.contains(number))
 }
 
-/// What a register holds that nobody has written to.
+/// Returns the initial value of a register.
 pub fn unwritten(key: &Key) -> Value {
     shape(key).unwritten()
 }
@@ -81,7 +82,7 @@ impl Shape {
     }
 }
 
-/// How many may hold the lock of this key at once.
+/// Returns the number of clients that may hold this key's lock at once.
 pub fn permits(key: &Key) -> i64 {
     match shape(key) {
         Shape::Semaphore(permits) => permits,
@@ -89,10 +90,10 @@ pub fn permits(key: &Key) -> i64 {
     }
 }
 
-/// All objects.
+/// The state of all objects.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
-    /// What every key names; `None`: each key tells.
+    /// The type of every object, or `None` to derive it from each key.
     shape: Option<Shape>,
     registers: HashMap<Key, Value>,
     lists: HashMap<Key, Vec<i64>>,
@@ -101,19 +102,19 @@ pub struct Store {
     stacks: HashMap<Key, Vec<Value>>,
     locks: HashMap<Key, Lock>,
     ids: HashMap<Key, i64>,
-    /// Operations that may have changed something.
+    /// Number of operations that may have changed the state.
     changes: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Lock {
     holders: Vec<Value>,
-    /// The fencing token given last.
+    /// The most recently issued fencing token.
     token: i64,
 }
 
 impl Store {
-    /// A store in which all keys name the same kind of object.
+    /// Creates a store in which all objects have the same type.
     #[cfg(feature = "generate")]
     pub(crate) fn of(shape: Shape) -> Self {
         Self {
@@ -126,7 +127,7 @@ impl Store {
         self.shape.unwrap_or_else(|| shape(key))
     }
 
-    /// How much a list, set, queue or stack holds.
+    /// Returns the number of elements in a list, set, queue or stack.
     #[cfg(feature = "generate")]
     pub(crate) fn size(&self, key: &Key) -> usize {
         let list = self.lists.get(key).map_or(0, Vec::len);
@@ -135,12 +136,12 @@ impl Store {
         list + set + queue + self.stacks.get(key).map_or(0, Vec::len)
     }
 
-    /// Counts the operations that took effect and were no reads, as a log would.
+    /// Returns the number of successful operations other than reads, which is the length that a log would have.
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// Performs an operation: what it gives back, or why it did nothing.
+    /// Applies an operation, and returns its result or the reason why it was rejected.
     pub fn apply(&mut self, op: &Op) -> Result<Ret, Reason> {
         let ret = self.perform(op)?;
         self.changes += u64::from(!op.is_read_only());
@@ -163,7 +164,9 @@ impl Store {
                 let whole = match self.register(key) {
                     Value::Nil => Arc::clone(suffix),
                     Value::Text(text) => [&*text, &**suffix].concat().into(),
-                    Value::Int(_) => return Err(Reason::new("not-a-text: holds a number")),
+                    Value::Int(_) => {
+                        return Err(Reason::new("not-a-text: the register holds a number"));
+                    }
                 };
                 self.set(key, Value::Text(whole));
             }
@@ -286,18 +289,18 @@ impl Store {
         };
     }
 
-    /// A register as a number; one that holds nothing holds 0.
+    /// Returns a register's value as a number, treating nil as 0.
     fn number(&self, key: &Key) -> Result<i64, Reason> {
         match self.register(key) {
             Value::Nil => Ok(0),
             Value::Int(number) => Ok(number),
-            Value::Text(_) => Err(Reason::new("not-a-number: holds a text")),
+            Value::Text(_) => Err(Reason::new("not-a-number: the register holds a string")),
         }
     }
 
     fn add(&mut self, key: &Key, amount: i64) -> Result<(), Reason> {
         let sum = self.number(key)?.checked_add(amount);
-        let sum = sum.ok_or_else(|| Reason::new("overflow: the sum is no number of 64 bits"))?;
+        let sum = sum.ok_or_else(|| Reason::new("overflow: the sum does not fit in 64 bits"))?;
         self.set(key, Value::Int(sum));
         Ok(())
     }

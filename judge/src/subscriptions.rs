@@ -1,7 +1,8 @@
-//! Subscriptions: every watcher of a stream gets every event once and in order, or is told that it was compacted.
+//! The watch checker: every watcher of a stream receives every event once and in order, or is notified that it was
+//! compacted.
 //!
-//! [`Op::Publish`] makes an event of its value, and [`Op::Remove`] one of the negative value. An answer to [`Op::Watch`] claims
-//! that the stream has no other events up to its last position. A watcher may be behind for any time.
+//! [`Op::Publish`] produces an event with its value, and [`Op::Remove`] produces one with the negated value. A response
+//! to [`Op::Watch`] asserts that the stream has no other events up to its last position. A watcher may lag arbitrarily.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::{Operation, elements};
@@ -11,15 +12,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
 
 const KINDS: [(&str, &str); 6] = [
-    ("repeated", "events came again or out of order"),
-    ("diverged", "events differ between watchers"),
-    ("skipped", "answers skip events"),
-    ("lost", "acknowledged events are lost"),
-    ("reordered", "events stand before earlier ones"),
-    ("unexpected", "events were not published"),
+    ("repeated", "repeated or out-of-order deliveries"),
+    ("diverged", "events that differ between watchers"),
+    ("skipped", "responses that skip events"),
+    ("lost", "lost events"),
+    ("reordered", "reordered events"),
+    ("unexpected", "unexpected events"),
 ];
 
-/// Judges the streams of a history, in O(n log n).
+/// Checks the streams of a history, in O(n log n).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Subscriptions;
 
@@ -27,16 +28,16 @@ type Done<'h> = &'h Operation<'h>;
 
 #[derive(Default)]
 struct Stream<'h> {
-    /// By event.
+    /// The write that produces each event.
     writes: BTreeMap<i64, Done<'h>>,
-    /// By position: the event, and the first watch that gave it.
+    /// The event at each position, and the first watch that returned it.
     events: BTreeMap<i64, (i64, Done<'h>)>,
-    /// By event: the same with its position.
+    /// The position of each event, and the first watch that returned it.
     positions: BTreeMap<i64, (i64, Done<'h>)>,
-    /// A watch claims that the next event after one position is at another.
+    /// Pairs of positions that a watch reported as consecutive, and that watch.
     steps: BTreeMap<(i64, i64), Done<'h>>,
     compactions: usize,
-    /// Why it can't be judged.
+    /// The reason why the stream cannot be checked.
     unfit: Option<String>,
 }
 
@@ -56,7 +57,7 @@ impl Checker for Subscriptions {
         judge(history, budget, true)
     }
 
-    /// This is asked of parts of a history, where the write of an event may have been left out.
+    /// Shrinking calls this on subhistories, which may lack the write of an event.
     fn decide(&self, history: &History, budget: Budget) -> Validity {
         judge(history, budget, false).valid
     }
@@ -66,7 +67,7 @@ fn judge(history: &History, budget: Budget, is_whole: bool) -> Verdict {
     examine(history, budget, |operations, meter| {
         let mut findings = Findings::of(&KINDS);
         let mut streams: BTreeMap<&Key, Stream<'_>> = BTreeMap::new();
-        // The first watch that gave an event is the one that ended first.
+        // Process watches in completion order, so that the first to return an event is recorded.
         let mut by_end = Vec::from_iter(operations);
         by_end.sort_by_key(|done| done.completed_at);
         for done in by_end {
@@ -103,7 +104,7 @@ fn judge(history: &History, budget: Budget, is_whole: bool) -> Verdict {
             (0, _) => Verdict::unknown("no event was delivered"),
             (_, 0) => Verdict::valid(),
             _ => Verdict::unknown(format!(
-                "no watcher got as far as {pending} of the acknowledged events"
+                "no watcher caught up with {pending} of the acknowledged events"
             )),
         });
         Ok(verdict
@@ -113,9 +114,10 @@ fn judge(history: &History, budget: Budget, is_whole: bool) -> Verdict {
 }
 
 fn named(event: i64) -> String {
-    match event < 0 {
-        true => format!("the removal of {}", event.unsigned_abs()),
-        false => format!("event {event}"),
+    if event < 0 {
+        format!("the removal of {}", event.unsigned_abs())
+    } else {
+        format!("event {event}")
     }
 }
 
@@ -149,17 +151,17 @@ impl<'h> Stream<'h> {
                 }
                 (ref at, ref event) => {
                     findings.add("unexpected", || {
-                        let text = format!("{} got {event} at position {at}, but positions and events are integers", who(watch));
+                        let text = format!("unexpected event: {} received {event} at position {at}, but positions and events are integers", who(watch));
                         Case::new(text, [watch])
                     });
                     return;
                 }
             };
-            let got = || format!("{} got {} at position {at}", who(watch), named(event));
+            let got = || format!("{} received {} at position {at}", who(watch), named(event));
             if at <= last {
                 findings.add("repeated", || {
                     Case::new(
-                        format!("{}, though it was at position {last} already", got()),
+                        format!("repeated or out-of-order event: {}, although it had already reached position {last}", got()),
                         [watch],
                     )
                 });
@@ -171,7 +173,12 @@ impl<'h> Stream<'h> {
             if other != event {
                 findings.add("diverged", || {
                     Case::new(
-                        format!("{}, where {} got {}", got(), who(first), named(other)),
+                        format!(
+                            "watchers disagree: {}, where {} received {}",
+                            got(),
+                            who(first),
+                            named(other)
+                        ),
                         [first, watch],
                     )
                 });
@@ -180,7 +187,11 @@ impl<'h> Stream<'h> {
             if other != at {
                 findings.add("repeated", || {
                     Case::new(
-                        format!("{}, and {} got it at {other}", got(), who(first)),
+                        format!(
+                            "duplicate event: {}, and {} received it at {other}",
+                            got(),
+                            who(first)
+                        ),
                         [first, watch],
                     )
                 });
@@ -195,7 +206,7 @@ impl<'h> Stream<'h> {
             {
                 findings.add("skipped", || {
                     let text = format!(
-                        "{} went from position {from} to {to} without {}, which {} got at {at}",
+                        "skipped event: {} went from position {from} to {to} without {}, which {} received at {at}",
                         who(watch),
                         named(event),
                         who(other)
@@ -210,7 +221,7 @@ impl<'h> Stream<'h> {
         for (event, &(_, watch)) in &self.positions {
             let write = self.writes.get(event).copied();
             let why = match write {
-                None if is_whole => "which nobody wrote",
+                None if is_whole => "which was never written",
                 Some(write) if write.failure().is_some() => "whose write had failed",
                 Some(write) if Some(write.invoked_at) > watch.completed_at => {
                     "before it was written"
@@ -219,14 +230,18 @@ impl<'h> Stream<'h> {
             };
             findings.add("unexpected", || {
                 Case::new(
-                    format!("{} got {}, {why}", who(watch), named(*event)),
+                    format!(
+                        "unexpected event: {} received {}, {why}",
+                        who(watch),
+                        named(*event)
+                    ),
                     write.into_iter().chain([watch]),
                 )
             });
         }
     }
 
-    /// The stretches of positions that watchers went through, by their beginnings.
+    /// Returns the ranges of positions that watchers covered, as a map from start to end.
     fn watched(&self) -> BTreeMap<i64, i64> {
         let mut stretches: Vec<(i64, i64)> = Vec::new();
         for &(from, to) in self.steps.keys() {
@@ -238,10 +253,11 @@ impl<'h> Stream<'h> {
         stretches.into_iter().collect()
     }
 
-    /// An event stands after all that were acknowledged or delivered before its write began, and before all whose writes
-    /// began after it was acknowledged. Returns the number of acknowledged events that may be still to come.
+    /// Checks real-time order. An event must follow all events that were acknowledged or delivered before its write
+    /// began, and precede all whose writes began after it was acknowledged. Returns the number of acknowledged events
+    /// that may still be delivered.
     fn against_real_time(&self, findings: &mut Findings) -> usize {
-        // By moment: the last event of those known until then, and the first of those written from then on.
+        // For each point in the history: the last event known by then, and the first event written from then on.
         let (mut latest, mut earliest) = (BTreeMap::new(), BTreeMap::new());
         let delivered = || {
             self.events
@@ -273,7 +289,7 @@ impl<'h> Stream<'h> {
             if let Some(&(at, watch)) = self.positions.get(&event) {
                 if let Some((later, first, other)) = before.filter(|before| before.0 > at) {
                     findings.add("reordered", || {
-                        let text = format!("{} of {} is at position {at}, though the event at {later} was acknowledged or delivered before it was written", named(event), who(write));
+                        let text = format!("reordered event: {}, written by {}, is at position {at}, although the event at {later} was acknowledged or delivered before it was written", named(event), who(write));
                         Case::new(text, [first, write, watch, other])
                     });
                 }
@@ -294,7 +310,7 @@ impl<'h> Stream<'h> {
                 .is_some_and(|(_, end)| *end >= to)
             {
                 findings.add("lost", || {
-                    let text = format!("{} was acknowledged to {} and belongs between positions {from} and {to}, where no watcher got it", named(event), who(write));
+                    let text = format!("lost event: {} was acknowledged to {} and belongs between positions {from} and {to}, but no watcher received it", named(event), who(write));
                     let before = before.into_iter().flat_map(|(_, write, watch)| [write, watch]);
                     Case::new(text, before.chain([write, next, watch]))
                 });
@@ -303,8 +319,8 @@ impl<'h> Stream<'h> {
         pending
     }
 
-    /// Removing a value makes an event only if the value is there: its publish was acknowledged, or stands at or before
-    /// position `reached`, which the stream had reached when the removal began.
+    /// Returns whether a write must produce an event. A removal does only if the value exists: its publish was
+    /// acknowledged, or is at or before position `reached`, which the stream had reached when the removal began.
     fn makes_event(&self, write: Done<'_>, reached: Option<i64>) -> bool {
         let Op::Remove { value, .. } = write.op() else {
             return true;

@@ -1,11 +1,14 @@
-//! Transactions of registers whose commit order the database tells.
+//! Checks register transactions whose commit order is reported by the database.
 //!
-//! A transaction reads its timestamps like registers: [`COMMIT`], and under snapshot isolation [`START`]. Its *snapshot* has all
-//! that committed up to its start; if it must be serializable, all before its commit (up to it, if it only reads). It must read
-//! from that snapshot, and nobody may write its registers between the snapshot and its commit.
+//! A transaction reads its timestamps as if they were registers: [`COMMIT`], and under snapshot isolation also
+//! [`START`]. Under snapshot isolation, its *snapshot* contains everything that committed up to its start. Under
+//! serializability, the snapshot contains everything before its commit timestamp, or up to and including it for a
+//! read-only transaction. The transaction must read from that snapshot, and no other transaction may write the
+//! registers that it writes between its snapshot and its commit.
 //!
-//! So nothing is searched, values may repeat, and a stream is judged as it grows: the reads of a transaction as soon as all
-//! writers that began before its end have ended. A writer that begins later and commits into its snapshot is a violation.
+//! This needs no search, allows repeated values, and works on a stream: a transaction's reads are checked as soon as
+//! all writers that began before it completed have finished. A writer that begins later and commits into its snapshot
+//! is a violation.
 
 use crate::history::Structure;
 use crate::history::data::SCOPE_SEPARATOR;
@@ -17,11 +20,12 @@ use crate::{
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeSet, VecDeque};
 
-/// The registers that stand for the timestamps of whoever reads them.
+/// The pseudo-register from which a transaction reads its start timestamp.
 pub const START: &str = "start-ts";
+/// The pseudo-register from which a transaction reads its commit timestamp.
 pub const COMMIT: &str = "commit-ts";
 
-/// So many overwritten versions are kept of a stream.
+/// Maximum number of overwritten versions to keep when checking a stream.
 const VERSIONS_KEPT: usize = 250_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,13 +37,13 @@ pub enum Timestamped {
 struct Version {
     commit: i64,
     value: Value,
-    /// The index of its writer's invocation, and the writer's snapshot. `None`: it was so at first.
+    /// The writer's invocation index and snapshot, or `None` for the initial version.
     writer: Option<(u64, i64)>,
-    /// The latest snapshot in which it was read, and by whom.
+    /// The latest snapshot in which this version was read, and the reader.
     reader: Option<(i64, u64)>,
 }
 
-/// A read that is not judged yet. Transactions go by the indices of their events.
+/// A read that has not been checked yet. Transactions are identified by their event indices.
 struct Read {
     key: Key,
     value: Value,
@@ -55,12 +59,12 @@ struct Replay {
     invoked: FxHashMap<ProcessId, (u64, Op)>,
     open_writers: BTreeSet<u64>,
     waiting: VecDeque<Read>,
-    /// Of each register, by commit.
+    /// The versions of each register, in commit order.
     versions: FxHashMap<Key, VecDeque<Version>>,
-    /// The register of each write, oldest first, and how many are kept.
+    /// The register of each write, oldest first. At most `kept` are retained.
     written: VecDeque<Key>,
     kept: usize,
-    /// Writes of unknown outcome: they have no timestamp.
+    /// Writes with an unknown outcome, which have no timestamp.
     unknown: FxHashSet<(Key, Value)>,
     committed: u64,
     doubt: Option<String>,
@@ -92,13 +96,13 @@ impl Checker for Timestamped {
         let mut verdict = replay.finish();
         if let Some(writer) = later {
             verdict.reason +=
-                &format!("; T{writer} wrote that value, but began after the reader had ended");
+                &format!("; T{writer} wrote that value, but began after the reader had completed");
         }
         verdict
     }
 
     fn watch(&self, budget: Budget) -> Option<Box<dyn Watch>> {
-        // It searches nothing, and the time of a stream passes in waiting.
+        // No time limit: there is no search, and a stream spends most of its time waiting for input.
         let budget = Budget {
             memory: budget.memory,
             ..Budget::UNLIMITED
@@ -139,7 +143,7 @@ fn writes(op: &Op) -> impl Iterator<Item = (Key, Value)> {
     written.map(|(key, value)| (key.clone(), value.clone()))
 }
 
-/// Returns the first transaction that began after a read had ended and wrote what it read.
+/// Returns the first transaction that wrote the value of `read` but began after it had completed.
 fn later_writer(history: &History, read: &Read) -> Option<u64> {
     let is_writer = |event: &&Event| {
         event.phase == Phase::Invoke
@@ -236,7 +240,7 @@ impl Replay {
                         Some(written) if *written == value => {}
                         Some(written) => {
                             let why = format!(
-                                "T{invoked} read {value} in {key}, where it had written {written}"
+                                "internal inconsistency: T{invoked} read {value} in {key}, where it had written {written}"
                             );
                             return Err(violation(why, [invoked]));
                         }
@@ -265,7 +269,8 @@ impl Replay {
             .try_for_each(|(key, value)| self.install(key, value, invoked, snapshot, commit))
     }
 
-    /// The place of the version that a register had at a time, unless it is forgotten.
+    /// Returns a register's versions and the index of the one that was current at `time`. Fails if it has been
+    /// discarded.
     fn version_at(
         &mut self,
         key: &Key,
@@ -285,7 +290,7 @@ impl Replay {
             .partition_point(|version| version.commit <= time)
             .checked_sub(1);
         at.map(|at| (at, versions)).ok_or_else(|| Verdict::unknown(format!(
-"timestamp {time} in {key} is older than the {VERSIONS_KEPT} versions that are kept of a stream")))
+"timestamp {time} in {key} is older than the {VERSIONS_KEPT} versions that are kept when checking a stream")))
     }
 
     fn install(
@@ -303,7 +308,7 @@ impl Replay {
                 && its_snapshot < commit
             {
                 let why = format!(
-                    "T{name} and T{writer} both wrote {key} and committed, at {} and {commit}, but neither is in the snapshot of the other",
+                    "write conflict: T{name} and T{writer} both wrote {key} and committed, at {} and {commit}, but neither is in the snapshot of the other",
                     other.commit
                 );
                 return Err(violation(why, [name, writer]));
@@ -331,8 +336,9 @@ impl Replay {
         }
         match reader {
             Some((time, reader)) if time >= commit => {
-                let but =
-                    format!("T{writer} began after its end and wrote {value} there at {commit}");
+                let but = format!(
+                    "T{writer} began after it had completed and wrote {value} there at {commit}"
+                );
                 self.misread(reader, (key.clone(), old), time, &but, Some(writer))
             }
             _ => Ok(()),
@@ -352,16 +358,17 @@ impl Replay {
             let writer = writer.map(|(name, _)| name);
             let but = match writer {
                 Some(name) if name > read.completed => {
-                    format!("T{name} began after its end and wrote {value} there at {commit}")
+                    format!(
+                        "T{name} began after it had completed and wrote {value} there at {commit}"
+                    )
                 }
                 _ if *value == read.value => {
                     *reader = (*reader).max(Some((read.snapshot, read.invoked)));
                     continue;
                 }
                 Some(name) => format!("T{name} wrote {value} there at {commit}"),
-                None => {
-                    "no transaction that began before its end had written there by then".to_owned()
-                }
+                None => "no transaction that began before it completed had written there by then"
+                    .to_owned(),
             };
             let seen = (read.key.clone(), read.value.clone());
             self.misread(read.invoked, seen, read.snapshot, &but, writer)
@@ -370,7 +377,8 @@ impl Replay {
         Ok(())
     }
 
-    /// A violation, unless a transaction of unknown outcome may explain the read.
+    /// Reports a read that contradicts its snapshot. It is a violation unless a transaction with an unknown outcome may
+    /// explain it.
     fn misread(
         &mut self,
         reader: u64,
@@ -385,12 +393,12 @@ impl Replay {
         );
         if !self.unknown.contains(&read) {
             return Err(violation(
-                format!("{said}, but {but}"),
+                format!("inconsistent snapshot read: {said}, but {but}"),
                 writer.into_iter().chain([reader]),
             ));
         }
         self.doubt.get_or_insert_with(|| {
-            format!("{said}, which a transaction of unknown outcome and timestamp wrote")
+            format!("{said}, which a transaction with an unknown outcome and timestamp wrote")
         });
         Ok(())
     }

@@ -1,18 +1,17 @@
-//! Queues as a whole: what was put in comes out, once, and nothing else does.
+//! Checks that every enqueued value is dequeued exactly once, and that nothing else is dequeued.
 //!
-//! The order is not judged (the model `fifo-queue` does that), so this holds of queues that promise to
-//! deliver only: each dequeued value was enqueued before, by an enqueue of its own that did not fail, and
-//! each acknowledged value is dequeued before the queue is empty for good. A queue is taken to be empty
-//! for good where the dequeue that came back empty-handed and was invoked last says so; what was
-//! acknowledged before that and never dequeued is lost. What was acknowledged later, or in a queue that
-//! was never found empty, may still be in it: then the verdict is unknown.
+//! Order is not checked (the `fifo-queue` model does that), so this suits queues that only guarantee delivery. Each
+//! dequeue must match a distinct earlier enqueue that did not fail, and each acknowledged value must be dequeued before
+//! the queue is finally empty. The last-invoked dequeue that returned nil marks that point: a value acknowledged before
+//! it and never dequeued is lost. A value acknowledged later, or in a queue that was never found empty, may still be in
+//! the queue, which makes the verdict unknown.
 //!
-//! A dequeue of unknown outcome may have taken any one value. So there are losses only where more values
-//! are missing than such dequeues can account for.
+//! A dequeue with an unknown outcome may have removed any one value. A loss is therefore reported only if more values
+//! are missing than such dequeues can explain.
 //!
-//! Values may be enqueued more than once. Whether dequeues can be matched with enqueues that began before
-//! they ended is decided per value from both sides, earliest first and latest first; where each side
-//! alone can be matched, both can at once (Mendelsohn and Dulmage 1958).
+//! A value may be enqueued more than once. For each value, dequeues are matched with enqueues that began before they
+//! completed, once for the dequeues (earliest first) and once for the enqueues (latest first). If each side can be
+//! matched separately, both can be matched simultaneously (Mendelsohn and Dulmage 1958).
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
@@ -21,11 +20,11 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{BTreeMap, HashMap};
 
-/// Judges `enqueue` and `dequeue`, in O(n log n).
+/// Checks `enqueue` and `dequeue` operations, in O(n log n).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TotalQueue;
 
-/// The same for queues that may deliver a value again.
+/// Like [`TotalQueue`], for queues that may deliver a value more than once.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AtLeastOnce;
 
@@ -33,18 +32,18 @@ pub struct AtLeastOnce;
 #[derive(Default)]
 struct Queue<'a> {
     values: HashMap<&'a Value, Traffic<'a>>,
-    /// Of the dequeues that found nothing, the one invoked last.
+    /// The last-invoked dequeue that found the queue empty.
     empty: Option<&'a Operation<'a>>,
     dequeues_unknown: u64,
 }
 
-/// What happened to one value.
+/// The operations on one value.
 #[derive(Default)]
 struct Traffic<'a> {
     /// Enqueues that did not fail, in the order of their invocations.
     enqueues: Vec<&'a Operation<'a>>,
     failed: Option<&'a Operation<'a>>,
-    /// In the order of their completions once [`Traffic::sort`] was called.
+    /// The dequeues, in completion order after [`ValueOps::sort`].
     dequeues: Vec<&'a Operation<'a>>,
 }
 
@@ -95,13 +94,13 @@ fn judge<'a>(
 ) -> Result<Verdict, Exhausted> {
     let mut queues = collect(operations);
     let mut findings = Findings::of(&[
-        ("lost", "values are lost"),
-        ("duplicated", "values came out more often than they went in"),
-        ("unexpected", "values came out that nobody had put in"),
+        ("lost", "lost values"),
+        ("duplicated", "duplicate deliveries"),
+        ("unexpected", "unexpected values"),
     ]);
     let mut figures = Figures::default();
     for (key, queue) in &mut queues {
-        // In the order of their first operations, so that the same history gets the same words.
+        // Sort by first operation, so that the message is deterministic.
         let mut values: Vec<(&Value, Traffic<'_>)> = queue.values.drain().collect();
         values.sort_unstable_by_key(|(_, traffic)| traffic.first());
         let mut lost: Vec<(&Value, &Operation<'_>)> = Vec::new();
@@ -114,7 +113,7 @@ fn judge<'a>(
                 let empty = queue.empty.map(|empty| empty.invoked_at);
                 empty.is_some_and(|empty| enqueue.completed_at < Some(empty))
             };
-            // Dequeues that may have taken either are counted for what must be gone.
+            // A dequeue that could match several enqueues is first matched with those that must have been removed.
             let missing = traffic.missing(gone);
             figures.remaining += (traffic.missing(|_| true).len() - missing.len()) as u64;
             lost.extend(missing.into_iter().map(|enqueue| (value, enqueue)));
@@ -136,7 +135,7 @@ fn judge<'a>(
         }
         (_, _, 0) => Verdict::valid(),
         _ => Verdict::unknown(format!(
-            "{remaining} acknowledged values were not dequeued, and no queue was found empty after them"
+            "not all acknowledged values were dequeued ({remaining} remaining), and their queue was not found empty afterwards"
         )),
     });
     Ok(verdict
@@ -154,7 +153,7 @@ fn judge<'a>(
         ))
 }
 
-/// Of `lost` as many may have been taken by dequeues whose answers were lost, too.
+/// Reports the values in `lost`, except for as many as dequeues with an unknown outcome may have removed.
 fn judge_lost<'a>(
     key: &Key,
     lost: &[(&Value, &'a Operation<'a>)],
@@ -166,16 +165,16 @@ fn judge_lost<'a>(
     for (value, enqueue) in lost.iter().skip(excused) {
         findings.add("lost", || {
             let mut text = format!(
-                "value {value} of queue {key} is lost: its enqueue by {} was acknowledged and nobody dequeued it, but {} found the queue empty",
+                "lost value {value} in queue {key}: its enqueue by {} was acknowledged and it was never dequeued, but {} found the queue empty",
                 who(enqueue),
                 who(empty)
             );
             let mut named = vec![*enqueue, empty];
             if excused > 0 {
-                // Any of them may be the lost one, so all that are one too many are named.
+                // Any of the missing values may be the lost one, so list them all.
                 let all: Vec<String> = lost.iter().map(|(v, _)| v.to_string()).collect();
                 text = format!(
-                    "of the values {} of queue {key}, which were acknowledged and never seen again, only {excused} can have been taken by dequeues of unknown outcome, but {} found the queue empty",
+                    "lost value in queue {key}: {} were acknowledged and never dequeued, and dequeues with an unknown outcome can explain only {excused} of them, but {} found the queue empty",
                     few(&all),
                     who(empty)
                 );
@@ -186,7 +185,7 @@ fn judge_lost<'a>(
     }
 }
 
-/// How many values a sentence lists.
+/// Maximum number of values to list in a message.
 const LISTED: usize = 8;
 
 fn few(all: &[String]) -> String {
@@ -245,9 +244,8 @@ impl<'a> Traffic<'a> {
             .sort_unstable_by_key(|dequeue| dequeue.completed_at);
     }
 
-    /// Of the acknowledged enqueues that are `due`, those that no dequeue can have answered: each of the others
-    /// has one of its own that ended after it began. The latest have the fewest to choose from, so they choose
-    /// first.
+    /// Returns the acknowledged enqueues that satisfy `required` and have no matching dequeue. A matching dequeue must
+    /// complete after the enqueue began. The latest enqueues have the fewest candidates, so they are matched first.
     fn missing(&self, due: impl Fn(&Operation<'a>) -> bool) -> Vec<&'a Operation<'a>> {
         let mut dequeues = self.dequeues.iter().rev().peekable();
         let mut missing: Vec<&Operation<'_>> = self
@@ -266,8 +264,8 @@ impl<'a> Traffic<'a> {
         missing
     }
 
-    /// Dequeues without an enqueue of their own that began before they ended. The earliest have the fewest
-    /// to choose from, so they choose first.
+    /// Reports dequeues without a matching enqueue that began before they completed. The earliest dequeues have the
+    /// fewest candidates, so they are matched first.
     fn strangers(&self, key: &Key, value: &Value, may_repeat: bool, findings: &mut Findings) {
         let mut enqueues = self.enqueues.iter().peekable();
         let mut earlier: Option<&Operation<'_>> = None;
@@ -283,14 +281,14 @@ impl<'a> Traffic<'a> {
 (Some(_), _) if may_repeat => {}
                 (Some(earlier), _) => findings.add("duplicated", || {
                     let text = format!(
-                        "value {value} of queue {key} came out more often than it went in: {} dequeued it, and {whose} again",
+                        "duplicate delivery of value {value} from queue {key}: {} dequeued it, and {whose} dequeued it again",
                         who(earlier)
                     );
                     Case::new(text, [earlier, *dequeue])
                 }),
                 (None, Some(enqueue)) => findings.add("unexpected", || {
                     let text = format!(
-                        "{whose} dequeued {value} from queue {key} before {} enqueued it",
+                        "unexpected value: {whose} dequeued {value} from queue {key} before {} enqueued it",
                         who(enqueue)
                     );
                     Case::new(text, [*enqueue, *dequeue])
@@ -298,14 +296,14 @@ impl<'a> Traffic<'a> {
                 (None, None) => findings.add("unexpected", || match self.failed {
                     Some(failed) => {
                         let text = format!(
-                            "{whose} dequeued {value} from queue {key}, but the enqueue of {} failed",
+                            "unexpected value: {whose} dequeued {value} from queue {key}, but the enqueue by {} failed",
                             who(failed)
                         );
                         Case::new(text, [failed, *dequeue])
                     }
                     None => {
                         let text = format!(
-                            "{whose} dequeued {value} from queue {key}, which nobody enqueued"
+                            "unexpected value: {whose} dequeued {value} from queue {key}, which was never enqueued"
                         );
                         Case::new(text, [*dequeue])
                     }

@@ -1,12 +1,12 @@
-//! Accounts that can't be read at one moment, as they are in different parts of a store: an amount that has left one may not have
-//! arrived at the other yet.
+//! Checks transfers between accounts that cannot be read atomically, for example because they are on different shards.
 //!
-//! So nothing can be said of the total while there are transfers. In the end, when all that was under way has arrived, the
-//! last reads of the accounts must show what there was at first. Each account must also hold what its own transfers leave:
-//! those that were acknowledged, and any of those whose outcome is unknown. No balance may be negative at any time.
+//! While transfers are running, an amount may have left one account without having reached the other, so the total
+//! cannot be checked. After all transfers have finished, the final reads must add up to the initial total. Each final
+//! balance must also be explained by the account's own transfers: all acknowledged ones, and any subset of those with
+//! an unknown outcome. No balance may ever be negative.
 //!
-//! A transfer of unknown outcome may also take effect between the last reads of its two accounts. A wrong total that this
-//! explains proves nothing, until the accounts are read again and hold the same.
+//! A transfer with an unknown outcome may also take effect between the final reads of its two accounts. If that
+//! explains a wrong total, the verdict is unknown until the accounts are read again with the same balances.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
@@ -15,38 +15,38 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Phase, Ret, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Of more sums than these, only the least and the greatest are known.
+/// Maximum number of subset sums to enumerate. Beyond it, only the minimum and maximum are checked.
 const SUMS_MAX: usize = 1 << 14;
 
-/// Judges transfers by the balances in the end.
+/// Checks transfers by the final balances.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Transfers {
     total: Option<i64>,
 }
 
-/// What is known of an account.
+/// The operations on one account.
 #[derive(Default)]
 struct Account<'a> {
     opened_with: Option<i128>,
-    /// Its opening was acknowledged.
+    /// Whether the operation that opened the account was acknowledged.
     is_open: bool,
-    /// By transfers that took effect for certain.
+    /// The net change from acknowledged transfers.
     certain: i128,
-    /// What it may have lost and won besides.
+    /// The changes from transfers with an unknown outcome.
     perhaps: Vec<i128>,
     reads: Vec<(&'a Operation<'a>, i128)>,
 }
 
-/// What an account holds in the end.
+/// The final balance of an account.
 struct End<'a> {
     balance: i128,
     read: &'a Operation<'a>,
-    /// The position in the history from which on it is known to.
+    /// The position in the history from which the account is known to have this balance.
     since: usize,
 }
 
 impl<'a> Account<'a> {
-    /// Reads before the last transfer ended say nothing of the end.
+    /// Returns the final balance. Only reads that began after the last transfer finished count.
     fn end(&self, last_transfer: usize) -> Option<End<'a>> {
         let &(read, balance) = self.reads.last()?;
         let same = self
@@ -63,13 +63,13 @@ impl<'a> Account<'a> {
     }
 }
 
-/// The least and the greatest sum of some of these amounts.
+/// Returns the minimum and maximum subset sum of `amounts`.
 fn bounds(amounts: &[i128]) -> (i128, i128) {
     let sum = |side: fn(i128, i128) -> i128| amounts.iter().map(|amount| side(*amount, 0)).sum();
     (sum(i128::min), sum(i128::max))
 }
 
-/// Whether some of these amounts may add up to a sum.
+/// Returns whether a subset of `amounts` may add up to `sum`.
 fn may_add_up(amounts: &[i128], sum: i128, meter: &mut Meter) -> Result<bool, Exhausted> {
     let (least, most) = bounds(amounts);
     let mut sums = BTreeSet::from([0]);
@@ -89,17 +89,17 @@ impl Transfers {
         Self::default()
     }
 
-    /// The accounts hold this together; otherwise, what they were opened with.
+    /// Sets the expected total. The default is the sum of the opening balances.
     pub fn with_total(self, total: i64) -> Self {
         Self { total: Some(total) }
     }
 
     fn judge(self, operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
         let mut findings = Findings::of(&[
-            ("wrong_total", "totals are wrong"),
-            ("wrong_balance", "accounts hold what no transfers leave"),
-            ("no_balance", "reads show accounts without a balance"),
-            ("overdrawn", "reads show overdrawn accounts"),
+            ("wrong_total", "wrong totals"),
+            ("wrong_balance", "accounts with a wrong balance"),
+            ("no_balance", "reads with an invalid balance"),
+            ("overdrawn", "reads with a negative balance"),
         ]);
         let mut accounts: BTreeMap<&Key, Account<'_>> = BTreeMap::new();
         let (mut transfers, mut last_transfer) = (0u64, 0);
@@ -113,7 +113,7 @@ impl Transfers {
                 _ => (false, true),
             };
             match operation.op() {
-                // A repeated try finds it open: one of them did it.
+                // A retry finds the account already open, so one of the attempts took effect.
                 Op::Cas {
                     key,
                     from: Value::Nil,
@@ -131,9 +131,10 @@ impl Transfers {
                     let amount = i128::from(*amount);
                     for (key, change) in [(from, -amount), (to, amount)] {
                         let account = accounts.entry(key).or_default();
-                        match certain {
-                            true => account.certain += change,
-                            false => account.perhaps.push(change),
+                        if certain {
+                            account.certain += change
+                        } else {
+                            account.perhaps.push(change)
                         }
                     }
                     unknown.extend((!certain).then_some((from, to, amount)));
@@ -151,13 +152,15 @@ impl Transfers {
                     };
                     let balance = match value.as_integer() {
                         Some(balance) => balance,
-                        // An account that is gone holds nothing.
+                        // An account that has disappeared counts as empty.
                         None if *value == Value::Nil && accounts.get(key).is_some_and(existed) => 0,
                         None if *value == Value::Nil || value.is_number() => continue,
                         None => {
                             findings.add("no_balance", || {
-                                let text =
-                                    format!("{} read {value} in account {key}", who(operation));
+                                let text = format!(
+                                    "invalid balance: {} read {value} in account {key}",
+                                    who(operation)
+                                );
                                 Case::new(text, [operation])
                             });
                             continue;
@@ -165,8 +168,10 @@ impl Transfers {
                     };
                     if balance < 0 {
                         findings.add_weighed("overdrawn", balance.unsigned_abs(), || {
-                            let text =
-                                format!("{} read {balance} in account {key}", who(operation));
+                            let text = format!(
+                                "negative balance: {} read {balance} in account {key}",
+                                who(operation)
+                            );
                             Case::new(text, [operation])
                         });
                     }
@@ -196,7 +201,8 @@ impl Transfers {
                 .with("transfers", transfers));
         };
         let sum: i128 = ends.values().map(|end| end.balance).sum();
-        // An amount shows twice if its source was read before it moved and its target after, and the other way not at all.
+        // An amount is counted twice if it moved after its source was read and before its target was, and is missed in
+        // the opposite case.
         let late = unknown
             .into_iter()
             .flat_map(|(from, to, amount)| [(from, to, amount), (to, from, -amount)]);
@@ -207,24 +213,28 @@ impl Transfers {
         let mut doubt = None;
         match total {
             None => {
-                doubt =
-                    Some("no account was opened: say what they held by transfers=TOTAL".to_owned())
+                doubt = Some(
+                    "no account was opened: specify the initial total with transfers=TOTAL"
+                        .to_owned(),
+                )
             }
             Some(total) if total == sum => {}
             Some(total) => {
-                let text = format!("in the end the accounts hold {sum} together, at first {total}");
+                let text = format!("the final balances add up to {sum} instead of {total}");
                 let operations = ends.values().map(|end| end.read.invocation.index).collect();
-                match may_add_up(&late, sum - total, meter)? {
-                    true => {
-                        doubt = Some(format!(
-                            "{text}, but a transfer of unknown outcome may have come between the last reads"
-                        ))
-                    }
-                    false => findings.add("wrong_total", || Case { text, operations }),
+                if may_add_up(&late, sum - total, meter)? {
+                    doubt = Some(format!(
+                        "{text}, but a transfer with an unknown outcome may have taken effect between the final reads"
+                    ))
+                } else {
+                    findings.add("wrong_total", || Case {
+                        text: format!("wrong total: {text}"),
+                        operations,
+                    })
                 }
             }
         }
-        // An account that nobody opened was empty only if the others had all.
+        // An account that was never opened started empty only if the opened accounts held the whole total.
         let unopened = opened.filter(|_| opened == total).map(|_| 0);
         for ((key, account), End { balance, read, .. }) in accounts.iter().zip(ends.values()) {
             let Some(first) = account.opened_with.or(unopened) else {
@@ -233,15 +243,19 @@ impl Transfers {
             let left = first + account.certain;
             if !may_add_up(&account.perhaps, balance - left, meter)? {
                 let leave = match bounds(&account.perhaps) {
-                    (0, 0) => format!("its transfers leave {left}"),
+                    (0, 0) => format!("its transfers result in {left}"),
                     (least, most) if (least..=most).contains(&(balance - left)) => {
-                        "no choice of its transfers leaves that".to_owned()
+                        "no subset of its transfers results in that".to_owned()
                     }
                     (least, most) => {
-                        format!("its transfers leave {} to {}", left + least, left + most)
+                        format!(
+                            "its transfers result in {} to {}",
+                            left + least,
+                            left + most
+                        )
                     }
                 };
-                let text = format!("in the end account {key} holds {balance}; {leave}");
+                let text = format!("wrong balance: account {key} ends with {balance}, but {leave}");
                 findings.add("wrong_balance", || Case::new(text, [*read]));
             }
         }
@@ -265,7 +279,7 @@ impl Checker for Transfers {
             Op::Read { .. } => {
                 !matches!(ret, Some(Ret::Value(value)) if value.is_number() && value.as_integer().is_none())
             }
-            // Opens an account.
+            // This opens an account.
             Op::Cas { from, to, .. } => *from == Value::Nil && matches!(to, Value::Int(_)),
             _ => false,
         }

@@ -1,7 +1,7 @@
-//! Unique ids: no id that a [`generate`](Op::Generate) gave was given twice for one key.
+//! Checks that [`generate`](Op::Generate) never returns the same id twice for a key.
 //!
-//! Ids of unknown outcome were never seen, so they never matter. The order of ids is not judged; see
-//! [`Monotonic`](crate::monotonic::Monotonic) for values that must grow.
+//! Operations with an unknown outcome returned no id, so they are irrelevant. The order of ids is not checked; see
+//! [`Monotonic`](crate::monotonic::Monotonic) for values that must increase.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
@@ -11,7 +11,7 @@ use serde_json::json;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
-/// Judges the `generate` operations of a history, in linear time.
+/// Checks the `generate` operations of a history, in linear time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UniqueIds;
 
@@ -31,7 +31,7 @@ impl Checker for UniqueIds {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let mut findings = Findings::of(&[("duplicated", "ids were given again")]);
+            let mut findings = Findings::of(&[("duplicated", "duplicate ids")]);
             let mut given: HashMap<(&Key, &Value), &Operation<'_>> = HashMap::new();
             let mut ranges: BTreeMap<&Key, (&Value, &Value)> = BTreeMap::new();
             let (mut asked, mut got) = (0u64, 0u64);
@@ -55,7 +55,7 @@ impl Checker for UniqueIds {
                         let first = *entry.get();
                         Case::new(
                             format!(
-                                "id {id} of key {key} was given twice: to {} and to {}",
+                                "duplicate id: {id} was generated twice for key {key}, by {} and by {}",
                                 who(first),
                                 who(operation)
                             ),
@@ -69,7 +69,7 @@ impl Checker for UniqueIds {
                 .map(|(key, (low, high))| json!({"key": key, "lowest": low, "highest": high}))
                 .collect();
             let verdict = findings.verdict(|| match got {
-                0 => Verdict::unknown("no id was given"),
+                0 => Verdict::unknown("no id was generated"),
                 _ => Verdict::valid(),
             });
             Ok(verdict

@@ -1,4 +1,4 @@
-//! What a checker says, and how much time and memory it may use to say it.
+//! The [`Checker`] trait, its [`Verdict`], and the [`Budget`] that limits a check.
 
 use crate::explain::sequential::Sequential;
 use crate::{Event, History, Key, Op, Ret};
@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// Three-valued; ordered so that the worst is the greatest: `max` combines verdicts.
+/// The outcome of a check. Variants are ordered from best to worst, so `max` combines verdicts.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -20,77 +20,77 @@ pub enum Validity {
     Invalid,
 }
 
-/// A judgement with its reason.
+/// The result of a check, with its reason and supporting details.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
     pub valid: Validity,
-    /// One sentence: what was violated, by which operations; or why it is unknown. Empty when valid.
+    /// One sentence that describes the violation and its operations, or why the verdict is unknown. Empty if valid.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// Figures and evidence of this checker, flattened into its entry in `results.json`.
+    /// The checker's metrics and evidence, flattened into its entry in `results.json`.
     #[serde(flatten)]
     pub details: serde_json::Map<String, serde_json::Value>,
 }
 
-/// Limits of one check. When either runs out, the verdict is unknown with the reason.
+/// The resource limits of one check. If either is exceeded, the verdict is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     pub time: Duration,
-    /// Bytes that the checker may hold in its own search structures.
+    /// Maximum number of bytes for the checker's own data structures.
     pub memory: usize,
 }
 
-/// Judges a history.
+/// Checks a property of a history.
 pub trait Checker: Send + Sync {
-    /// Kebab-case; the key under `checks` in `results.json`.
+    /// Returns the checker's kebab-case name, which is its key under `checks` in `results.json`.
     fn name(&self) -> &'static str;
     fn check(&self, history: &History, budget: Budget) -> Verdict;
 
-    /// Whether operations like this one count for the verdict. A history is not called valid while there are
-    /// some that nobody looks at: see [`check_all`](crate::check_all).
+    /// Returns whether the checker covers this operation. A history is not reported as valid if it has operations that
+    /// no checker covers; see [`check_all`](crate::check_all).
     fn looks_at(&self, _op: &Op, _ret: Option<&Ret>) -> bool {
         true
     }
 
-    /// Objects that it takes for something else than it judges: it looks at none of their operations.
+    /// Returns the keys that the checker ignores because their objects have another type. It covers none of their
+    /// operations.
     fn passes_over<'h>(&self, _history: &'h History) -> HashSet<&'h Key> {
         HashSet::new()
     }
 
-    /// Whether a violation may rest on the order in time between processes. Where a history tells nothing
-    /// of that ([`History::sessions_only`]), such a violation proves nothing.
+    /// Returns whether a violation may depend on the real-time order between processes. Such a violation proves nothing
+    /// in a history that lacks this order ([`History::sessions_only`]).
     fn compares_processes_in_time(&self) -> bool {
         true
     }
 
-    /// The validity alone. Shrinking asks for it thousands of times; checkers whose reasons take long
-    /// to find say it here without them.
+    /// Returns only the validity. Shrinking calls this thousands of times, so checkers whose reasons are expensive to
+    /// compute should override it.
     fn decide(&self, history: &History, budget: Budget) -> Validity {
         self.check(history, budget).valid
     }
 
-    /// For checkers that look for a legal order of the operations: the object that they are held
-    /// against, so that a violation can be verified and drawn.
+    /// Returns the sequential specification, if the checker searches for a legal order. It is used to verify and draw
+    /// violations.
     fn object(&self) -> Option<&dyn Sequential> {
         None
     }
 
-    /// For checkers that can judge a history while it is recorded: such a judgement, within this budget of
-    /// time spent and memory held.
+    /// Returns an online checker with the given budget, if this checker can check a history while it is being recorded.
     fn watch(&self, _budget: Budget) -> Option<Box<dyn Watch>> {
         None
     }
 }
 
-/// A judgement that goes on while its history is recorded.
+/// An online checker, which checks a history while it is being recorded.
 pub trait Watch: Send {
-    /// Takes in the next event, in the order of the history.
+    /// Processes the next event. Events must arrive in history order.
     fn observe(&mut self, event: &Event);
 
-    /// The verdict, if it is certain before the end: a violation, or that a limit was met.
+    /// Returns the verdict if it is already final, because a violation was found or a limit was reached.
     fn early(&self) -> Option<&Verdict>;
 
-    /// The verdict on all that was taken in.
+    /// Returns the verdict for all events observed.
     fn finish(self: Box<Self>) -> Verdict;
 }
 
@@ -100,7 +100,7 @@ impl Budget {
         memory: usize::MAX,
     };
 
-    /// When it ends, if it began at `started`. One too long for the clock is no limit.
+    /// Returns the deadline for a check that began at `started`, capped at one year to avoid overflow.
     pub(crate) fn deadline(self, started: Instant) -> Instant {
         let year = Duration::from_secs(365 * 24 * 3600);
         started + self.time.min(year)
@@ -147,7 +147,8 @@ impl Verdict {
         Self::new(Validity::Invalid, reason.into())
     }
 
-    /// Shortens texts of users wherever they stand in it: a value may have megabytes. The history has all of it.
+    /// Truncates long strings in the reason and details, since a value may be megabytes long. The history keeps the
+    /// full values.
     pub fn shorten(&mut self) {
         shorten(&mut self.reason, SENTENCE_MAX);
         for (name, detail) in &mut self.details {
@@ -155,15 +156,16 @@ impl Verdict {
         }
     }
 
-    /// Adds a figure or a piece of evidence.
+    /// Adds a metric or a piece of evidence to the details.
     pub fn with(mut self, name: &str, value: impl Into<serde_json::Value>) -> Self {
         self.details.insert(name.to_owned(), value.into());
         self
     }
 }
 
-/// Characters of a sentence, and of what stands beside an operation in a picture.
+/// Maximum number of characters in a sentence.
 const SENTENCE_MAX: usize = 1_000;
+/// Maximum number of characters in an operation's label in a diagram.
 const LABEL_MAX: usize = 80;
 
 fn shorten(text: &mut String, most: usize) {
@@ -174,7 +176,7 @@ fn shorten(text: &mut String, most: usize) {
 
 fn shorten_all(name: &str, detail: &mut serde_json::Value) {
     match (name, detail) {
-        // A file to be judged again is whole or not there.
+        // An embedded history file is useless if truncated.
         ("history", _) => {}
         ("label", serde_json::Value::String(text)) => shorten(text, LABEL_MAX),
         (_, serde_json::Value::String(text)) => shorten(text, SENTENCE_MAX),

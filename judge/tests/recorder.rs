@@ -1,11 +1,11 @@
-//! The recorder and its assertions, as another project's tests use them.
+//! Tests the recorder and its assertions the way that another project would use them.
 
 use shakedown_judge::explain::Explanation;
 use shakedown_judge::{Op, Recorder, Ret, Specification, Validity};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-/// Adds its input and gives what it held before.
+/// A fetch-and-add counter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Sum(i64);
 
@@ -59,10 +59,10 @@ fn a_lost_update_among_thousands_of_calls_is_told_by_three() {
     let panic = std::panic::catch_unwind(|| judgement.assert()).unwrap_err();
     let said = panic.downcast_ref::<String>().unwrap();
     assert!(
-        said.contains("3 of 6001 operations are shown; they begin at Sum(1999)"),
+        said.contains("3 of 6001 operations are shown; they start from Sum(1999)"),
         "{said}"
     );
-    let (_, page) = said.split_once("picture: ").unwrap();
+    let (_, page) = said.split_once("diagram: ").unwrap();
     assert!(std::fs::read_to_string(page).unwrap().contains("5 → 2000"));
     std::fs::remove_file(page).unwrap();
 }

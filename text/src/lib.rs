@@ -1,15 +1,15 @@
-//! Text that people hand in, and text of theirs that is shown.
+//! Parses text that users provide, and displays it safely.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | [`input`] | any input as UTF-8, whatever it was saved as; or why it can't be read |
-//! | [`yaml`] | settings; errors name line, column, field and what is allowed |
-//! | [`shown`] | text of users as text, on a terminal, in XML, Markdown and commands to GitHub |
-//! | [`similar`] | the known name that an unknown one may mean |
-//! | [`shell`] | words of a command line, split and quoted |
-//! | [`units`] | sizes and times with their units |
+//! | [`input`] | decompresses and decodes input to UTF-8, or reports why it is not text |
+//! | [`yaml`] | parses configuration files, with errors that give the line, column, field and expected value |
+//! | [`shown`] | escapes text for terminals, XML, Markdown and GitHub workflow commands |
+//! | [`similar`] | suggests a known name for a misspelled one |
+//! | [`shell`] | splits and quotes command-line arguments |
+//! | [`units`] | parses sizes and durations with units |
 //!
-//! This crate knows nothing of histories or tests: whatever reads a file of a user or shows a word of theirs
+//! This crate is independent of histories and tests. All code that reads a user's file or displays user-provided text
 //! goes through it.
 
 pub mod shell;

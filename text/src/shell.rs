@@ -1,7 +1,8 @@
-//! Words of a command line, as a shell splits them and takes them.
+//! Splits and quotes command-line arguments.
 
-/// The words of a text, with quotes around those that hold spaces. `None`: a quote is not closed.
-/// Unlike in a shell, `\` and `#` mean nothing: values of flags keep them.
+/// Splits text into arguments at whitespace, honoring quotes. Returns `None` if a quote is not closed.
+///
+/// Unlike in a shell, `\` and `#` have no special meaning, so flag values can contain them.
 pub fn split(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -22,16 +23,17 @@ pub fn split(text: &str) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
-/// A word as a shell takes it, whatever is in it: in quotes, unless it is plain.
+/// Quotes an argument for a POSIX shell, unless it contains only safe characters.
 pub fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\"'\"'")),
+    if !word.is_empty() && word.chars().all(plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', "'\"'\"'"))
     }
 }
 
-/// A command of several words.
+/// Quotes arguments and joins them into a command line.
 pub fn command<'w>(words: impl IntoIterator<Item = &'w str>) -> String {
     Vec::from_iter(words.into_iter().map(quoted)).join(" ")
 }

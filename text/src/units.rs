@@ -1,8 +1,8 @@
-//! Sizes and times as people write them: a number and its unit.
+//! Parses sizes and durations that are written as a number and a unit.
 
 use std::time::Duration;
 
-/// In bytes.
+/// Size units and their values in bytes.
 const SIZES: [(&str, u64); 7] = [
     ("B", 1),
     ("kB", 1_000),
@@ -13,7 +13,7 @@ const SIZES: [(&str, u64); 7] = [
     ("GiB", 1 << 30),
 ];
 
-/// In microseconds.
+/// Time units and their values in microseconds.
 const TIMES: [(&str, u64); 6] = [
     ("us", 1),
     ("ms", 1_000),
@@ -23,7 +23,7 @@ const TIMES: [(&str, u64); 6] = [
     ("h", 3_600_000_000),
 ];
 
-/// The digits, with a decimal point if there is one, and what follows them without the spaces around it.
+/// Splits text into a leading number, which may have a decimal point, and the trimmed remainder.
 pub fn number_and_unit(text: &str) -> (&str, &str) {
     let text = text.trim();
     let end = text.find(|c: char| !(c.is_ascii_digit() || c == '.'));
@@ -31,22 +31,22 @@ pub fn number_and_unit(text: &str) -> (&str, &str) {
     (number, unit.trim())
 }
 
-/// How many bytes a unit stands for.
+/// Returns the number of bytes in a size unit.
 pub fn bytes_in(unit: &str) -> Option<u64> {
     named(&SIZES, unit)
 }
 
-/// How many microseconds a unit stands for.
+/// Returns the number of microseconds in a time unit.
 pub fn microseconds_in(unit: &str) -> Option<u64> {
     named(&TIMES, unit)
 }
 
-/// Bytes, from a whole number with its unit.
+/// Parses an integer with a size unit as a number of bytes.
 pub fn size(text: &str) -> Option<u64> {
     whole(text, &SIZES)
 }
 
-/// A time, from a whole number with its unit.
+/// Parses an integer with a time unit.
 pub fn duration(text: &str) -> Option<Duration> {
     whole(text, &TIMES).map(Duration::from_micros)
 }

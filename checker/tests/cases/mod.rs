@@ -1,6 +1,6 @@
-//! How many random histories are held against a definition.
+//! The number of random histories that property tests check.
 
-/// The usual number, or what `SHAKEDOWN_HISTORIES` says if that is more.
+/// Returns `usual`, or the value of `SHAKEDOWN_HISTORIES` if that is larger.
 pub fn cases(usual: u64) -> u64 {
     let wanted = std::env::var("SHAKEDOWN_HISTORIES");
     wanted.map_or(usual, |wanted| {

@@ -1,10 +1,10 @@
-//! What checkers without a search claim is shown again by definition, and only where it is so.
+//! Violations from checkers that do not search are confirmed from their definitions, without false positives.
 
 use crate::notation;
 use checker::History;
 use checker::explain::claims::{of_lists, shown};
 
-/// Operations one after the other.
+/// Builds a history of sequential operations.
 fn history(operations: &[&str]) -> History {
     let lines = (0..).step_by(2).zip(operations);
     let lines = lines.map(|(ms, operation)| format!("{ms} 0 {operation}\n"));
@@ -31,7 +31,7 @@ fn a_lost_element_is_shown_unless_it_was_removed_or_comes_back() {
 fn elements_that_are_there_twice_or_by_nobody_are_shown() {
     let set = |operations: &[&str]| claim("set-full", operations);
     let twice = set(&["add 1 1", "list 1 = 1,1"]);
-    assert_eq!(twice.unwrap(), "a read shows 1 twice");
+    assert_eq!(twice.unwrap(), "a read returned 1 twice");
     assert!(set(&["invoke add 1 1", "fail refused", "list 1 = 1"]).is_some());
     assert!(set(&["list 1 = 1", "add 1 1"]).is_some());
     assert_eq!(set(&["add 1 1", "list 1 = 1"]), None);
@@ -62,7 +62,7 @@ fn ids_elements_of_queues_and_reads_that_go_back_are_shown() {
 
     let queue = |operations: &[&str]| claim("total-queue", operations);
     let twice = queue(&["enqueue 1 1", "dequeue 1 = 1", "dequeue 1 = 1"]);
-    assert_eq!(twice.unwrap(), "1 was taken 2 times and put there 1 times");
+    assert_eq!(twice.unwrap(), "1 was dequeued 2 times but enqueued once");
     assert_eq!(queue(&["enqueue 1 1", "dequeue 1 = 1"]), None);
 
     let reads = |operations: &[&str]| claim("monotonic", operations);
@@ -98,7 +98,7 @@ fn lists_that_are_too_long_for_all_orders_are_judged_by_what_they_show() {
             "{wrong}"
         );
     }
-    // Appended twice, so the order tells nothing.
+    // 1 is appended twice, so its position proves nothing.
     assert_eq!(
         of(&["append 1 1", "append 1 2", "append 1 1", "list 1 = 1,2,1"]),
         None

@@ -1,5 +1,5 @@
-//! Explanations of random histories: the core is invalid and minimal, the second look agrees with the
-//! checker, and refuses what was tampered with.
+//! Explanations of random histories: the counterexample is invalid and minimal, and independent verification agrees
+//! with the checker and rejects tampered evidence.
 
 use crate::script::Script;
 use checker::explain::shrink::{Hints, shrink};
@@ -43,7 +43,7 @@ fn limits() -> Limits {
     }
 }
 
-/// Clients on one register, of which each sees the true state, and now and then something else.
+/// Generates a history of one register whose operations occasionally return a wrong result.
 fn random(seed: u64) -> History {
     let mut rng = Pcg64::seed_from_u64(seed);
     let mut script = Script::default();
@@ -159,7 +159,7 @@ fn the_second_look_agrees_with_the_checker_on_random_histories_and_its_orders_ho
     }
 }
 
-/// Orders that are none: each is refused, and for the reason that it was given.
+/// Corrupts a legal order in several ways and asserts that each is rejected for the right reason.
 fn tamper(history: &History, order: &[usize]) {
     let operations = history.operations().unwrap();
     let check = |order: &[usize]| linearization(&Register::default(), &operations, order);
@@ -174,7 +174,7 @@ fn tamper(history: &History, order: &[usize]) {
         let mut twice = order.to_vec();
         twice.insert(at, order[at]);
         assert_eq!(check(&twice).unwrap_err(), Flaw::Twice(index));
-        // Before one that had ended when it began.
+        // Move the operation before one that precedes it in real time.
         let earlier = order[..at].iter().position(|other| {
             let other = &operations[*other];
             other.is_ok() && other.completed_at < Some(operation.invoked_at)
@@ -192,7 +192,7 @@ fn tamper(history: &History, order: &[usize]) {
         assert_eq!(check(&more).unwrap_err(), Flaw::Failed(index));
     }
     assert_eq!(check(&[operations.len()]).unwrap_err(), Flaw::Unknown(0));
-    // A result that is not what the state holds.
+    // Change a read's result so that it contradicts the state.
     for at in 0..history.events.len() {
         let mut lying = history.clone();
         let Phase::Ok(Ret::Value(value)) = &mut lying.events[at].phase else {
@@ -232,14 +232,14 @@ fn explanations_of_random_histories_hold_together() {
             .filter(|one| one.stuck)
             .count();
         assert_eq!(stuck, 1, "{seed}: {explanation:?}");
-        // The file is the core again.
+        // The embedded history file contains exactly the counterexample.
         let core = History::from_reader(explanation.history.as_bytes(), "core").unwrap();
         assert_eq!(checker.decide(&core, Budget::default()), Validity::Invalid);
         assert_eq!(
             core.operations().unwrap().len(),
             explanation.core.operations
         );
-        // The order is legal as long as the one that can't follow is left out.
+        // The order is legal without the offending operation.
         let place = explanation
             .place
             .as_ref()
@@ -283,7 +283,7 @@ fn explanations_of_random_histories_hold_together() {
         }
         assert!(place.complete, "{seed}");
         let culprit = find(culprit.index);
-        // And none of the states there allows what it did.
+        // None of the reported states allows the offending operation's result.
         for found in &place.states {
             let value = match found.as_str() {
                 "nil" => Value::Nil,
@@ -369,7 +369,7 @@ fn an_operation_of_unknown_outcome_is_shown_as_one() {
     assert_eq!(explanation.operations[0].completed_at, None);
 }
 
-/// Says that nothing it sees is right, but gives no reason that could be looked at.
+/// A checker that rejects every non-empty history without useful details.
 struct Sullen;
 
 impl Checker for Sullen {
@@ -385,7 +385,7 @@ impl Checker for Sullen {
     }
 }
 
-/// Fails on anything smaller than what it was given first.
+/// A checker that panics on any history but the original, and hence during shrinking.
 struct Brittle(usize);
 
 impl Checker for Brittle {
@@ -408,7 +408,7 @@ fn any_checker_is_explained_by_a_part_that_it_rejects_by_itself() {
     assert!(explanation.place.is_none());
     assert_eq!(
         explanation.witness.text,
-        "sullen judges these operations alone invalid too"
+        "sullen also rejects these operations in isolation"
     );
 }
 
@@ -428,7 +428,7 @@ fn an_explanation_that_fails_takes_no_verdict_with_it() {
 
 #[test]
 fn what_can_not_be_made_small_is_drawn_in_part_and_says_so() {
-    // Reads of values in turn, none of which can be left out: each is the premise of the next.
+    // This checker rejects any history of 100 or more operations, so the counterexample stays large.
     struct Long;
     impl Checker for Long {
         fn name(&self) -> &'static str {
@@ -454,7 +454,7 @@ fn what_can_not_be_made_small_is_drawn_in_part_and_says_so() {
     );
     assert_eq!(
         explanation.core.remarks,
-        ["60 of these 100 operations are not drawn"]
+        ["the diagram omits 60 of these 100 operations"]
     );
 }
 
@@ -501,7 +501,7 @@ fn of_a_long_order_the_beginning_is_told_by_the_state_that_it_left() {
     for from in 0..30 {
         script.whole(from as u64, cas(from), Phase::Ok(Ret::Done));
     }
-    // Two succeed from one value; each needs all before it.
+    // Two cas operations succeed from the same value, and each depends on the whole chain before it.
     script.whole(90, cas(29), Phase::Ok(Ret::Done));
     let checker = checker();
     let verdict = checker.check(&script.history, Budget::default());
@@ -518,5 +518,5 @@ fn of_a_long_order_the_beginning_is_told_by_the_state_that_it_left() {
     assert_eq!(place.initial, (place.hidden - 1).to_string());
     assert_eq!(place.states, ["30"]);
     assert_eq!(explanation.operations.len(), place.order.len() + 1);
-    assert!(explanation.core.remarks[0].contains("the picture begins with the state"));
+    assert!(explanation.core.remarks[0].contains("starts from the resulting state"));
 }

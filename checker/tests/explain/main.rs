@@ -1,4 +1,4 @@
-//! Explanations: what they say is so, is small, and is shown again by other means.
+//! Tests that explanations are correct, minimal and independently verified.
 
 mod claims;
 mod cores;

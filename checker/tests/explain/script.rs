@@ -1,10 +1,10 @@
-//! Small histories written down quickly.
+//! A builder for small test histories.
 
 use checker::{Event, History, Mop, Op, Phase, ProcessId, Reason, Ret, Seen};
 
 pub const MS: u64 = 1_000_000;
 
-/// Collects events; each is a millisecond after the one before.
+/// Builds a history whose events are one millisecond apart.
 #[derive(Default)]
 pub struct Script {
     pub history: History,
@@ -23,14 +23,14 @@ impl Script {
         index
     }
 
-    /// From beginning to end without another between; the index of the invocation.
+    /// Appends an invocation and its completion, and returns the index of the invocation.
     pub fn whole(&mut self, process: u64, op: Op, phase: Phase) -> u64 {
         let index = self.event(process, Phase::Invoke, op.clone());
         self.event(process, phase, op);
         index
     }
 
-    /// A transaction of that many steps, by what they saw.
+    /// Appends a committed transaction with the given steps and results.
     pub fn txn(&mut self, process: u64, steps: &[(Mop, Seen)]) -> u64 {
         let (op, seen) = txn(steps);
         self.whole(process, op, Phase::Ok(Ret::Txn(seen)))

@@ -1,4 +1,4 @@
-//! The second look at anomalies of transactions: it confirms those that are there, and nothing else.
+//! Independent verification of transactional anomalies confirms real anomalies and rejects all others.
 
 use crate::script::{Script, append, get, put, read};
 use checker::History;
@@ -28,7 +28,7 @@ fn named(name: &str, steps: &[u64]) -> Anomaly {
     cycle(name, &steps)
 }
 
-/// One transaction sees the second append of another and not the first, which is older.
+/// One transaction sees another's second append but not its first.
 fn read_skew() -> (History, u64, u64) {
     let mut script = Script::default();
     let writer = script.txn(0, &[append("x", 1), append("y", 1)]);
@@ -52,7 +52,7 @@ fn a_cycle_that_is_there_is_confirmed() {
     let text = verify(&history, &single).unwrap();
     assert_eq!(
         text,
-        "each of the 2 dependencies was looked up again in the history, and they form a G-single"
+        "each of the 2 dependencies was verified against the history, and they form a G-single"
     );
     let (history, one, other) = write_skew();
     assert!(verify(&history, &cycle("G2-item", &[(one, "rw"), (other, "rw")])).is_ok());
@@ -80,7 +80,7 @@ fn registers_are_ordered_by_who_built_upon_what() {
         .is_ok()
     );
     assert!(verify(history, &cycle("G1c", &[(first, "ww"), (second, "wr")])).is_err());
-    // Of y nobody says it; only the times do.
+    // No read establishes the version order of y; only real time does.
     let mut script = Script::default();
     script.txn(0, &[put("y", 1)]);
     let second = script.txn(1, &[put("x", 2), put("y", 2)]);
@@ -101,7 +101,7 @@ fn a_cycle_that_was_tampered_with_is_refused() {
     let (history, writer, reader) = read_skew();
     let steps = [(reader, "rw"), (writer, "wr")];
     assert!(verify(&history, &cycle("G-single", &steps)).is_ok());
-    // Every other kind of either edge.
+    // Change the type of either edge.
     for (at, kind) in [
         (0, "wr"),
         (0, "ww"),
@@ -126,12 +126,12 @@ fn a_cycle_that_was_tampered_with_is_refused() {
             );
         }
     }
-    // Another name.
+    // Change the name of the anomaly.
     for name in ["G0", "G1c", "G2-item", "G-nonadjacent", "G-other"] {
         let flaw = verify(&history, &cycle(name, &steps)).unwrap_err();
         assert!(matches!(flaw, Flaw::Misnamed { .. }), "{flaw}");
     }
-    // The other way round, one twice, one missing, one that is not there, one without its edge.
+    // Reverse the cycle, repeat a transaction, drop one, use an unknown one, and drop an edge.
     let turned = [(writer, "rw"), (reader, "wr")];
     assert!(verify(&history, &cycle("G-single", &turned)).is_err());
     let twice = [(reader, "rw"), (writer, "wr"), (reader, "rw")];

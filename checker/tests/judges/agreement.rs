@@ -1,4 +1,4 @@
-//! A checker and its oracle, compared over many random histories.
+//! Compares a checker with a reference implementation (the oracle) on many random histories.
 
 use crate::scene::{Object, play};
 use checker::{Budget, Checker, History, Phase, Validity, Verdict};
@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 /// Random histories per checker.
 const HISTORIES: u64 = 2_000;
 
-/// Whether the operations that a verdict names show the violation by themselves.
+/// Whether the operations that a verdict mentions reproduce the violation in isolation.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Witness {
     Alone,
-    /// Sums and chains need others, too.
+    /// The violation also depends on other operations, as with sums and chains.
     InContext,
-    /// The sentence has another form, which other tests look at.
+    /// The reason has a different format, which other tests cover.
     Unnamed,
 }
 
@@ -23,7 +23,7 @@ pub fn check(checker: &dyn Checker, history: &History) -> Verdict {
     checker.check(history, Budget::default())
 }
 
-/// Plays random histories with fresh objects and compares the verdicts with the oracle's.
+/// Generates random histories and compares the checker's verdicts with the oracle's.
 pub fn agree<O: Object>(
     checker: &dyn Checker,
     object: impl Fn(&mut Pcg64) -> O,
@@ -57,7 +57,8 @@ pub fn agree<O: Object>(
     );
 }
 
-/// An invalid verdict names operations in words, lists the same, and, where it can, they alone show it.
+/// Asserts that an invalid verdict mentions operations in its reason and lists them in its details. With
+/// [`Witness::Alone`], also asserts that they reproduce the violation in isolation.
 pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, witness: Witness) {
     let named = named(&verdict.reason);
     let listed: BTreeSet<u64> = verdict.details["operations"]
@@ -90,14 +91,14 @@ pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, wit
     }
 }
 
-/// The indices in a sentence.
+/// Extracts the operation indices from a reason.
 fn named(reason: &str) -> BTreeSet<u64> {
     let parts = reason.split("(index ").skip(1);
     let numbers = parts.filter_map(|part| part.split(')').next()?.parse().ok());
     numbers.collect()
 }
 
-/// The history without all other operations.
+/// Returns the subhistory of the given invocations.
 fn only(history: &History, invocations: &BTreeSet<u64>) -> History {
     let operations = crate::scene::operations(history);
     let kept: BTreeSet<u64> = operations

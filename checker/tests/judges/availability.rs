@@ -38,7 +38,7 @@ fn faults(rng: &mut Pcg64) -> Vec<FaultWindow> {
         .collect()
 }
 
-/// By comparing all pairs of attempts as the ends of an outage.
+/// Reference implementation that tries every pair of attempts as the endpoints of an outage.
 fn oracle(judge: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> Validity {
     let recovery = judge.recovery.as_nanos() as u64;
     let excused = |at: u64| {

@@ -32,7 +32,7 @@ fn transfer(from: i64, to: i64, amount: i64) -> Op {
     }
 }
 
-/// A bank that sometimes does half a transfer, or one that is not covered.
+/// A buggy bank that sometimes applies half of a transfer or allows an overdraft.
 struct Careless {
     balances: Vec<i64>,
     flaws: f64,
@@ -90,9 +90,10 @@ fn oracle(history: &History) -> Validity {
     let wrong = |balances: &Vec<i64>| {
         balances.iter().sum::<i64>() != total || balances.iter().any(|b| *b < 0)
     };
-    match reads.iter().any(|(_, balances)| wrong(balances)) {
-        true => Validity::Invalid,
-        false => Validity::Valid,
+    if reads.iter().any(|(_, balances)| wrong(balances)) {
+        Validity::Invalid
+    } else {
+        Validity::Valid
     }
 }
 

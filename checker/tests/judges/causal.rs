@@ -19,7 +19,7 @@ fn read(key: i64) -> Op {
     Op::Read { key: key.into() }
 }
 
-/// Replicas that pass on each write after a while, in any order.
+/// Replicas that propagate writes with a delay and in any order.
 struct Replicas {
     next: i64,
     states: Vec<Vec<Value>>,
@@ -39,9 +39,10 @@ impl Replicas {
 
     fn get(&self, site: usize, key: &Key, rng: &mut Pcg64) -> Value {
         let Key::Int(at) = key else { panic!("{key}") };
-        match rng.random_bool(self.inventive) {
-            true => Value::Int(rng.random_range(0..self.next + 2)),
-            false => self.states[site][*at as usize].clone(),
+        if rng.random_bool(self.inventive) {
+            Value::Int(rng.random_range(0..self.next + 2))
+        } else {
+            self.states[site][*at as usize].clone()
         }
     }
 }
@@ -107,7 +108,7 @@ impl Object for Replicas {
     }
 }
 
-/// What an operation read before it wrote there.
+/// Returns the reads of an operation that precede its own writes.
 fn seen<'a>(operation: &Operation<'a>) -> Vec<(Key, Value)> {
     match (operation.op(), operation.ret()) {
         (Op::Read { key }, Some(Ret::Value(value))) => vec![(key.clone(), value.clone())],
@@ -134,7 +135,7 @@ fn writes(operation: &Operation<'_>) -> Vec<(Key, Value)> {
     }
 }
 
-/// By the transitive closure of process order and reading.
+/// Reference implementation based on the transitive closure of process order and reads-from.
 fn oracle(history: &History) -> Validity {
     let all = operations(history);
     let n = all.len();
@@ -180,9 +181,10 @@ fn oracle(history: &History) -> Validity {
             }
         }
     }
-    match reads.is_empty() {
-        true => Validity::Unknown,
-        false => Validity::Valid,
+    if reads.is_empty() {
+        Validity::Unknown
+    } else {
+        Validity::Valid
     }
 }
 

@@ -41,7 +41,7 @@ fn list() -> Op {
     Op::List { key: 1.into() }
 }
 
-/// What was written shows at once or later, each by itself; as registers or as a set.
+/// Registers or a set in which each write independently becomes visible immediately or after a delay.
 struct Clocks {
     unwritten: Vec<i64>,
     shown: Vec<i64>,
@@ -73,14 +73,16 @@ impl Object for Clocks {
         }
         | Op::Add { value: item, .. }) = op
         else {
-            return match self.set {
-                true => Ret::List(self.shown.clone()),
-                false => saw(&self.shown),
+            return if self.set {
+                Ret::List(self.shown.clone())
+            } else {
+                saw(&self.shown)
             };
         };
-        match rng.random_bool(self.late) {
-            true => self.hidden.push(*item),
-            false => self.shown.push(*item),
+        if rng.random_bool(self.late) {
+            self.hidden.push(*item)
+        } else {
+            self.shown.push(*item)
         }
         Ret::Done
     }
@@ -133,9 +135,10 @@ fn oracle(history: &History) -> Validity {
             }
         }
     }
-    match any {
-        true => Validity::Valid,
-        false => Validity::Unknown,
+    if any {
+        Validity::Valid
+    } else {
+        Validity::Unknown
     }
 }
 

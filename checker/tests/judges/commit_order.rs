@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 const LEVELS: [&str; 3] = ["read-committed", "read-atomic", "causal"];
 
-/// Registers whose reads give old values, and seldom any.
+/// Registers that often return stale values and occasionally an arbitrary one.
 #[derive(Default)]
 struct Stale {
     versions: BTreeMap<Key, Vec<Value>>,
@@ -20,9 +20,10 @@ impl Object for Stale {
         let ops = (0..rng.random_range(1..4)).map(|_| {
             self.written += 1;
             let (key, value) = (Key::Int(rng.random_range(0..2)), self.written.into());
-            match rng.random_bool(0.4) {
-                true => Mop::Write { key, value },
-                false => Mop::Read { key },
+            if rng.random_bool(0.4) {
+                Mop::Write { key, value }
+            } else {
+                Mop::Read { key }
             }
         });
         Op::Txn { ops: ops.collect() }
@@ -73,10 +74,10 @@ pub fn left_in<'a>(steps: &'a [Mop], register: &Key) -> Option<&'a Value> {
     })
 }
 
-/// A transaction in the commit order, and which of those before it it has seen, as bits.
+/// A transaction in the commit order, and a bit set of the earlier transactions that it observed.
 type Committed<'a> = (Operation<'a>, u32);
 
-/// What `next` has seen if it commits after `done`; nothing if its reads forbid that.
+/// Returns the transactions that `next` observes if it commits after `done`, or `None` if its reads forbid that.
 fn commit(level: &str, done: &[Committed<'_>], next: &Operation<'_>) -> Option<u32> {
     let wrote = |at: usize, key| left_in(steps(done[at].0.op()), key);
     let (mut reads, mut seen) = (Vec::new(), 0);
@@ -137,7 +138,7 @@ fn judged(level: &str, history: &History) -> checker::Verdict {
 
 #[test]
 fn random_sessions_are_judged_by_trying_all_commit_orders() {
-    // By how many levels they keep.
+    // Count the histories by the number of levels that they satisfy.
     let mut counts = [0; 4];
     for seed in 0..crate::cases::cases(4_000) {
         let history = play(&mut Pcg64::seed_from_u64(seed), 7, &mut Stale::default());

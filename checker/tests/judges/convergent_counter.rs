@@ -1,4 +1,4 @@
-//! `g-counter` and `pn-counter`.
+//! Tests the `g-counter` and `pn-counter` models.
 
 use crate::scene::{Object, before, operations, play};
 use checker::Validity::{self, Invalid, Unknown, Valid};
@@ -11,7 +11,7 @@ fn check(model: &str, history: &History) -> Verdict {
     check_all(history, &checkers_for(model).unwrap(), Budget::default())[model].clone()
 }
 
-/// Reads operations such as `0 add 5 ok`, one after the other. `final` after a read marks it.
+/// Parses sequential operations such as `0 add 5 ok`. A read followed by `final` is marked as a final read.
 fn history(script: &str) -> History {
     let events = script.split(';').map(|operation| {
         let words: Vec<&str> = operation.split_whitespace().collect();
@@ -69,7 +69,7 @@ fn counter_bounds_suggests_the_model_where_the_counter_converges() {
     assert!(!reason("0 add 5; 1 read 0; 1 read 4").contains("pn-counter"));
 }
 
-/// A counter that takes some adds, and is then read. Early reads miss adds at random.
+/// A counter that receives some adds and then only reads. Early reads miss adds at random.
 struct Lagging {
     adds: Vec<i64>,
     remaining: u32,
@@ -99,7 +99,7 @@ impl Object for Lagging {
     }
 }
 
-/// Tries every subset of the adds.
+/// Reference implementation that tries every subset of the adds.
 fn reference(history: &History) -> Validity {
     let all = operations(history);
     let adds = all.iter().filter_map(|one| match one.op() {

@@ -1,7 +1,8 @@
-//! For each model: corrupting one result, in value or in shape, never leaves a history valid that the reference rejects.
+//! For every model, a history with one corrupted result must not be reported as valid if a reference implementation
+//! rejects it.
 //!
-//! The references work on the JSON values themselves and share no code with the reader or the checks. One client calls a
-//! simulated store; the other files of this directory cover concurrency.
+//! The reference implementations work directly on JSON values and share no code with the parser or the checkers. A
+//! single client calls a simulated store; the other files in this directory cover concurrency.
 
 use checker::formats::{NilReads, Options, read_for_model};
 use checker::{Budget, MODELS, Validity, check_all, checkers_for};
@@ -16,7 +17,7 @@ struct Call {
     f: &'static str,
     key: Option<i64>,
     argument: Json,
-    /// `None`: it failed.
+    /// The result, or `None` if the call failed.
     result: Option<Json>,
 }
 
@@ -273,7 +274,7 @@ fn results<'a>(calls: &'a [Call], f: &'a str) -> impl Iterator<Item = &'a Json> 
         .filter_map(|call| call.result.as_ref())
 }
 
-/// The store gives the same results again.
+/// Returns whether replaying the calls yields the same results.
 fn replays(workload: Workload, calls: &[Call]) -> bool {
     let mut store = Store::default();
     calls
@@ -282,7 +283,7 @@ fn replays(workload: Workload, calls: &[Call]) -> bool {
             (Some(right), Some(result)) => match workload {
                 _ if right == *result => true,
                 Workload::Set => as_list(result).map(sorted) == Some(sorted(items(&right))),
-                // Balances may come as a list, an empty list as nil, and timestamps are the store's choice.
+                // Balances may be a list, an empty list may be nil, and timestamps are chosen by the store.
                 Workload::Bank => result.is_array(),
                 Workload::Lists => {
                     right.to_string().replace("null", "[]")
@@ -297,7 +298,7 @@ fn replays(workload: Workload, calls: &[Call]) -> bool {
         })
 }
 
-/// Jepsen's bank checker.
+/// Implements Jepsen's bank checker.
 fn keeps_total(_: Workload, calls: &[Call]) -> bool {
     results(calls, "read").all(|read| {
         let balances: Option<Vec<u64>> = match read {
@@ -478,7 +479,7 @@ fn corrupt_one(calls: &mut [Call], rng: &mut Pcg64) {
     if call.f != "txn" {
         return corrupt(result, &others, rng);
     }
-    // What a completion says was written counts, so only reads and the list of steps can be wrong.
+    // The written values in a completion are authoritative, so only reads and the list of steps can be wrong.
     others = others
         .iter()
         .flat_map(items)

@@ -27,9 +27,10 @@ struct Leaky {
 
 impl Object for Leaky {
     fn ask(&mut self, rng: &mut Pcg64) -> Op {
-        match rng.random_bool(0.5) {
-            true => read(),
-            false => add(rng.random_range(-2..4)),
+        if rng.random_bool(0.5) {
+            read()
+        } else {
+            add(rng.random_range(-2..4))
         }
     }
 

@@ -1,4 +1,4 @@
-//! Files that are judged without their history get the verdicts of their history.
+//! Checking a file directly gives the same verdicts as loading its history first.
 
 use checker::formats::{self, Judged, Options, StreamError, check_sessions, check_stream};
 use checker::generate::{self, Planted};
@@ -58,7 +58,8 @@ fn a_table_of_sessions_is_judged_as_its_history() {
                 whole(&lines[idle..])["rw-register"].valid,
                 "seed {seed}, {level}"
             );
-            // Of several cycles, the causal level names one by the numbers of its keys and sessions.
+            // If there are several cycles, the one reported at the causal level depends on how keys and sessions are
+            // numbered.
             if level != "causal" {
                 assert_eq!(direct.verdicts, whole(&lines), "seed {seed}");
             }
@@ -117,7 +118,7 @@ fn a_stream_is_valid_only_if_all_of_it_was_understood() {
     let strange = with(r#"{"process":9999,"type":"invoke","f":"pop"}"#).unwrap();
     assert_eq!(
         strange.verdicts["linearizable"].reason,
-        "the pop at index 8000 is not looked at by this model"
+        "the pop at index 8000 is not checked by this model"
     );
     assert!(matches!(
         streamed(registers(None), "ledger"),

@@ -1,4 +1,4 @@
-//! Histories as text with their verdicts; the notation is told in `tests/histories/README.md`.
+//! Golden tests: histories and their expected verdicts as text. `tests/histories/README.md` describes the notation.
 
 use crate::agreement::{Witness, evidence};
 use crate::notation;
@@ -8,7 +8,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Figures that a script shows, where its verdict has them.
+/// The details that are printed if a verdict has them.
 const SHOWN: [&str; 19] = [
     "operations",
     "possible",
@@ -31,7 +31,7 @@ const SHOWN: [&str; 19] = [
     "unread_lists",
 ];
 
-/// The operations that these name show the violation by themselves.
+/// Checkers whose reported operations reproduce the violation in isolation.
 const SELF_EVIDENT: [&str; 6] = [
     "causal",
     "causal-reverse",
@@ -78,7 +78,7 @@ fn judge(model: &str, script: &str) -> String {
     verdicts
 }
 
-/// The file with the verdicts as they are.
+/// Returns the script with the actual verdicts filled in.
 fn judged(text: &str) -> String {
     let (mut judged, mut lines) = (Vec::new(), Vec::new());
     for part in text.split("===\n") {

@@ -1,4 +1,4 @@
-//! Files as Jepsen writes them, from text to verdict: the same in EDN, in JSON and in every form of its log.
+//! End-to-end tests of Jepsen's files: the verdict must be the same for EDN, JSON and every log format.
 
 use checker::Validity::{self, Invalid, Valid};
 use checker::formats::{self, Reading};
@@ -8,7 +8,7 @@ fn read(text: &str) -> Result<Reading, String> {
     formats::read(text.as_bytes(), "h", Default::default()).map_err(|error| error.to_string())
 }
 
-/// Events such as `0 invoke read null; 0 ok read [1,2]`, with values in JSON, in all notations.
+/// Renders events such as `0 invoke read null; 0 ok read [1,2]`, whose values are JSON, in every format.
 fn files(events: &str) -> Vec<String> {
     let notations = [
         "{:process <p>, :type :<t>, :f :<f>, :value <edn>}",
@@ -116,7 +116,10 @@ fn a_list_that_is_read_as_nil_is_empty_and_no_note_says_otherwise() {
         &format!(r#"{appended}; 0 invoke txn [["r",0,null]]; 0 ok txn [["r",0,null]]"#),
     );
     let notes = read(&files(nil)[0]).unwrap().notes;
-    assert!(notes[0].contains("Knossos: 1 left out"), "{notes:?}");
+    assert!(
+        notes[0].contains("ignored, as in Knossos (1 in total)"),
+        "{notes:?}"
+    );
 }
 
 #[test]
@@ -150,7 +153,7 @@ fn a_line_that_looks_like_an_operation_is_read_or_named() {
     assert!(other.notes[0].contains("line 2 looks like one"));
 }
 
-/// Events of processes at seconds, each process invoking and completing in turn: as EDN, and as a log.
+/// Parses `(process, second)` events as EDN and as a log. Each process alternates between invoking and completing.
 fn timed(events: &[(usize, u64)]) -> [Result<Reading, String>; 2] {
     let (mut edn, mut log, mut open) = (String::new(), String::new(), [false; 3]);
     for &(process, second) in events {
@@ -191,7 +194,7 @@ fn threads_that_write_late_and_clocks_set_back_are_told_from_joined_logs() {
             );
         }
     }
-    // Clients that each write a buffer now and then, and two logs of a process 0.
+    // Clients that flush their buffers at different times, and two logs that both contain process 0.
     for joined in [
         &[(0, 1), (0, 2), (0, 8), (1, 3), (1, 4), (0, 9)][..],
         &[(0, 1), (0, 9), (0, 3), (0, 4)],

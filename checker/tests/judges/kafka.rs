@@ -5,7 +5,7 @@ use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// A log with gaps, which loses, repeats and moves records.
+/// A log with offset gaps that loses, duplicates and reorders records.
 struct Flawed {
     records: Vec<(i64, i64)>,
     sent: i64,
@@ -15,15 +15,16 @@ struct Flawed {
 impl Object for Flawed {
     fn ask(&mut self, rng: &mut Pcg64) -> Op {
         self.sent += 1;
-        match rng.random_bool(0.35) {
-            true => Op::Send {
+        if rng.random_bool(0.35) {
+            Op::Send {
                 key: 1.into(),
                 value: self.sent,
-            },
-            false => Op::Poll {
+            }
+        } else {
+            Op::Poll {
                 key: 1.into(),
                 from: rng.random_range(-4..5).max(0),
-            },
+            }
         }
     }
 
@@ -60,7 +61,7 @@ impl Object for Flawed {
     }
 }
 
-/// Builds the one log that could explain all answers, and asks it again.
+/// Builds the only log that could explain all results, and replays the polls against it.
 fn oracle(history: &History) -> Validity {
     let all = operations(history);
     let (mut told, mut polls, mut acknowledged) = (Vec::new(), Vec::new(), Vec::new());

@@ -1,5 +1,5 @@
-//! Random runs of a correct broker in Jepsen's form, with one result corrupted, against a reference that compares
-//! everything with everything.
+//! Generates runs of a correct broker in Jepsen's format, corrupts one result, and compares the verdict with a
+//! brute-force reference.
 
 use crate::kafka_jepsen::check;
 use checker::Validity;
@@ -119,7 +119,8 @@ impl Broker {
     }
 }
 
-/// Operations take effect in the order of their completions and may overlap. In the end a new consumer polls everything.
+/// Simulates a run. Operations may overlap and take effect in completion order. Finally, a new consumer polls
+/// everything.
 fn run(rng: &mut Pcg64) -> Vec<Operation> {
     let mut broker = Broker::default();
     let mut clients: Vec<_> = (0..3)

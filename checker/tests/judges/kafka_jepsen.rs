@@ -1,4 +1,4 @@
-//! Histories in the form of Jepsen's and Maelstrom's `kafka` workload, from the file to the verdict.
+//! End-to-end tests of histories from Jepsen's and Maelstrom's `kafka` workload.
 
 use checker::Validity::{self, Invalid, Unknown, Valid};
 use checker::history::jsonl::Writer;
@@ -35,7 +35,7 @@ fn read(text: &str) -> History {
     reading.history
 }
 
-/// Checks a file, and asserts that its conversion to our format gets the same verdict.
+/// Checks a file, and asserts that converting it to the native format does not change the verdict.
 pub fn check(text: &str) -> Verdict {
     let history = read(text);
     let mut writer = Writer::without_header(Vec::new());
@@ -102,8 +102,8 @@ fn an_assigned_consumer_neither_skips_nor_goes_back() {
     let last = &poll(1, "[4 9]");
     expect_consumer(Valid, "", &[assign, first, &poll(1, "[1 8] [4 9]")]);
     expect_consumer(Valid, "", &[assign, last]);
-    expect_consumer(Invalid, "skipped a record", &[assign, first, last]);
-    expect_consumer(Invalid, "went back", &[assign, first, first]);
+    expect_consumer(Invalid, "skipped record", &[assign, first, last]);
+    expect_consumer(Invalid, "non-monotonic poll", &[assign, first, first]);
     expect_consumer(
         Invalid,
         "skipped",
@@ -141,9 +141,9 @@ fn the_polls_of_an_aborted_transaction_may_be_repeated_and_must_be_right() {
     let aborted = "1 poll [[:poll] [:poll]] => fail [[:poll {1 [[1 8]]}] [:poll]]";
     expect_consumer(Valid, "", &[first, aborted, &poll(1, "[1 8]")]);
     expect_consumer(Valid, "", &[first, aborted, &poll(1, "[4 9]")]);
-    expect_consumer(Invalid, "went back", &[first, aborted, first]);
+    expect_consumer(Invalid, "non-monotonic poll", &[first, aborted, first]);
     let wrong = "1 poll [[:poll]] => fail [[:poll {1 [[0 8]]}]]";
-    expect_consumer(Invalid, "lost a record to another", &[wrong]);
+    expect_consumer(Invalid, "two records at the same offset", &[wrong]);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_record_that_nobody_polls_is_lost_only_if_the_polls_went_past_it() {
     let empty = "1 poll [[:poll]] => ok [[:poll {}]]";
     expect(
         Invalid,
-        "nobody polled it",
+        "no poll returned it",
         &with(&[&poll(1, "[1 8] [4 9]")]),
     );
     expect(Unknown, "never polled", &with(&[assign, some]));
@@ -171,10 +171,10 @@ fn a_record_that_nobody_polls_is_lost_only_if_the_polls_went_past_it() {
         &with(&["1 subscribe [1] => ok [1]", some, empty]),
     );
     let reused = "3 send [[:send 1 5]] => ok [[:send 1 [4 5]]]";
-    expect(Invalid, "lost a record to another", &with(&[reused]));
+    expect(Invalid, "two records at the same offset", &with(&[reused]));
     expect(
         Invalid,
-        "twice",
+        "duplicate record",
         &with(&[&poll(1, "[0 7] [1 8] [4 9] [5 9]")]),
     );
 }
@@ -222,7 +222,7 @@ fn a_transaction_of_unknown_outcome_commits_as_a_whole() {
     let unknown = "3 send [[:send 1 5] [:send 1 6]] => info [[:send 1 [5 5]] [:send 1 [6 6]]]";
     expect_consumer(Valid, "", &[unknown]);
     expect_consumer(Valid, "", &[unknown, &poll(1, "[5 5]")]);
-    expect_consumer(Invalid, "lost a record", &[unknown, &poll(1, "[6 6]")]);
+    expect_consumer(Invalid, "lost record", &[unknown, &poll(1, "[6 6]")]);
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn an_unknown_offset_is_taken_from_other_results() {
         let polled = |records: &str| format!("{sent}; {}", poll(1, &records.replace('?', unknown)));
         expect(Valid, "", &polled("[0 7] [1 8]"));
         expect(Invalid, "out of order", &polled("[0 8] [1 7]"));
-        expect(Invalid, "nobody polled it", &polled("[1 8]"));
+        expect(Invalid, "no poll returned it", &polled("[1 8]"));
         expect(Unknown, "never polled", &polled("[0 7]"));
         expect(Unknown, "cannot be checked", &polled("[? 8] [? 7]"));
         let skips = poll(1, &"[? 7] [? 9]".replace('?', unknown));
@@ -247,7 +247,7 @@ fn an_unknown_offset_is_taken_from_other_results() {
         };
         expect(Valid, "", &by_offset("[0 7] [1 8]"));
         expect(Invalid, "out of order", &by_offset("[0 8] [1 7]"));
-        expect(Invalid, "nobody polled it", &by_offset("[1 8]"));
+        expect(Invalid, "no poll returned it", &by_offset("[1 8]"));
         let ends = format!("{}; 1 poll 1 => ok []", by_offset("[0 7]"));
         expect(Invalid, "found nothing more", &ends);
     }
@@ -266,13 +266,13 @@ fn a_result_that_does_not_fit_its_steps_is_reported() {
         "[[:send 1 [0 7]]]",
     ] {
         let poll = format!("1 poll [[:poll]] => ok {result}");
-        expect_consumer(Unknown, "is not understood", &[&poll]);
+        expect_consumer(Unknown, "is malformed", &[&poll]);
     }
     for result in ["[[:send 1 [5 6]]]", "[[:send 2 [5 5]]]", "[[:send 1 6]]"] {
         let send = format!("1 send [[:send 1 5]] => ok {result}");
-        expect_consumer(Unknown, "is not understood", &[&send, &poll(3, "[5 5]")]);
+        expect_consumer(Unknown, "is malformed", &[&send, &poll(3, "[5 5]")]);
     }
-    expect_consumer(Invalid, "nobody sent it", &[&poll(1, "[5 \"7\"]")]);
+    expect_consumer(Invalid, "it was never sent", &[&poll(1, "[5 \"7\"]")]);
 }
 
 #[test]

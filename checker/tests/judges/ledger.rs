@@ -5,7 +5,7 @@ use checker::{Op, Ret, Validity};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
-/// A list that is only read in the end. Now and then it loses, doubles, swaps or hides something, or adds it late.
+/// A list that is read only at the end. It occasionally loses, duplicates, reorders, hides or delays elements.
 #[derive(Default)]
 struct Flawed {
     items: Vec<i64>,
@@ -17,9 +17,10 @@ impl Object for Flawed {
     fn ask(&mut self, rng: &mut Pcg64) -> Op {
         self.asked += 1;
         let (key, value) = (1.into(), self.asked);
-        match self.asked <= 5 && rng.random_bool(0.7) {
-            true => Op::Append { key, value },
-            false => Op::List { key },
+        if self.asked <= 5 && rng.random_bool(0.7) {
+            Op::Append { key, value }
+        } else {
+            Op::List { key }
         }
     }
 
@@ -56,9 +57,10 @@ fn random_ledgers_are_judged_by_trying_all_orders() {
         let length = rng.random_range(6..11);
         let history = play(&mut rng, length, &mut Flawed::default());
         let verdict = check(&Ledger::new(), &history);
-        let wrong = match linearizable(&operations(&history), &Vec::new(), step) {
-            true => Validity::Invalid,
-            false => Validity::Valid,
+        let wrong = if linearizable(&operations(&history), &Vec::new(), step) {
+            Validity::Invalid
+        } else {
+            Validity::Valid
         };
         assert_ne!(
             verdict.valid,

@@ -1,4 +1,4 @@
-//! Long histories take little; no time or memory gives unknown with the reason.
+//! Long histories fit in the default budget, and an exhausted budget gives an unknown verdict with a reason.
 
 use crate::notation;
 use checker::{Budget, Validity, check_all, checkers_for};
@@ -59,7 +59,8 @@ fn a_history_of_320_000_events_is_judged_by_all_within_the_default_budget() {
     let history = everything(20_000);
     let checkers = checkers_for(MODELS).unwrap();
     for (name, verdict) in check_all(&history, &checkers, Budget::default()) {
-        // The counter's reads are of values that nobody wrote, so `causal` objects; that it ends is what counts.
+        // `causal` rejects the counter's reads, whose values were never written. This only asserts that every check
+        // finishes.
         assert!(
             !verdict.reason.contains("ran out"),
             "{name}: {}",

@@ -21,7 +21,7 @@ fn reads(keys: &[i64]) -> Op {
     }
 }
 
-/// Two sites, each with its own order of the writes for a while.
+/// Two sites that temporarily apply writes in different orders.
 struct Sites {
     unwritten: Vec<i64>,
     written: [Vec<i64>; 2],
@@ -46,7 +46,7 @@ impl Object for Sites {
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
         if !rng.random_bool(self.apart) {
-            // They catch up with each other.
+            // The sites synchronize.
             let all: Vec<i64> = self.written.concat();
             self.written = [all.clone(), all];
         }
@@ -70,7 +70,7 @@ impl Object for Sites {
     }
 }
 
-/// By the closure of "was written before": what a read saw before what it did not.
+/// Reference implementation: the transitive closure of "a write that a read saw precedes one that it missed".
 fn oracle(history: &History) -> Validity {
     let all = operations(history);
     let seen: Vec<BTreeMap<&Key, bool>> = all

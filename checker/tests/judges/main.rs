@@ -1,9 +1,9 @@
-//! The checkers that need no search, held against their definitions: each verdict on random small
-//! histories is that of an oracle that compares everything with everything.
+//! Tests the checkers that need no search against their definitions, by comparing their verdicts on small random
+//! histories with those of brute-force oracles.
 //!
-//! `scene` plays random clients, `agreement` compares verdicts; then one file for each checker. `golden` has histories as
-//! text with all that is said of them, `jepsen` files as Jepsen writes them, `shapes` values and results of every shape.
-//! `corruption` holds every model against a reference, from text to verdict.
+//! `simulation` generates the histories and `agreement` compares the verdicts. Most other files test one checker each.
+//! `golden` runs text scripts with their full expected output, `jepsen` covers Jepsen's file formats, `shapes` covers
+//! values and results of every type, and `corruption` tests every model end to end against a reference.
 
 mod agreement;
 mod availability;

@@ -80,7 +80,7 @@ fn random_clocks_are_judged_by_the_definition_for_each_process() {
     );
 }
 
-/// Counters of which one read shows several, not always at one moment.
+/// Several counters that are read together, but not always atomically.
 struct Dashboard {
     now: [i64; 3],
     flaws: f64,
@@ -110,7 +110,7 @@ impl Object for Dashboard {
     }
 }
 
-/// Whether some order of the reads keeps time and lets nothing shrink: by trying all.
+/// Tries all orders of the reads to find one that respects real time and in which no value decreases.
 fn has_an_order(reads: &[checker::history::Operation<'_>], done: &mut Vec<usize>) -> bool {
     let value = |at: usize, key: &checker::Key| match reads[at].ret() {
         Some(Ret::Map(entries)) => entries.iter().find(|(of, _)| of == key).map(|one| &one.1),

@@ -1,4 +1,4 @@
-//! Histories written by chance.
+//! Generates random histories by simulating concurrent clients.
 
 use checker::history::Operation;
 use checker::{Event, History, Op, Phase, ProcessId, Reason, Ret};
@@ -6,7 +6,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::collections::BTreeMap;
 
-/// A history in the making; each event is a millisecond after the one before.
+/// A history under construction, whose events are one millisecond apart.
 #[derive(Default)]
 struct Scene {
     history: History,
@@ -36,15 +36,15 @@ impl Scene {
     }
 }
 
-/// An object that random clients use. It may misbehave.
+/// An object, possibly buggy, that the simulated clients use.
 pub trait Object {
     fn ask(&mut self, rng: &mut Pcg64) -> Op;
-    /// The operation takes effect and gives this.
+    /// Applies the operation and returns its result.
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret;
 }
 
-/// Clients that call an object, `operations` times, up to four at once. Effects come at either end of an
-/// operation; failed ones have none, mostly.
+/// Simulates up to four concurrent clients that make `operations` calls in total. An operation takes effect at its
+/// invocation or at its completion. Failed operations usually have no effect.
 pub fn play(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> History {
     const CLIENTS: u64 = 4;
     let mut scene = Scene::default();
@@ -82,13 +82,13 @@ pub fn play(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> Hist
     scene.history
 }
 
-/// The operations, for oracles.
+/// Returns the operations of a well-formed history.
 pub fn operations(history: &History) -> Vec<Operation<'_>> {
-    history.operations().expect("a scene is a history")
+    history.operations().expect("the history is well-formed")
 }
 
-/// Whether one object that is at first in this state explains all answers, by trying every order. `step` applies an
-/// operation and says what it gives.
+/// Tries every order to decide whether the operations are linearizable from `state`. `step` applies an operation and
+/// returns its result.
 pub fn linearizable<S: Clone>(
     left: &[Operation<'_>],
     state: &S,
@@ -107,7 +107,7 @@ pub fn linearizable<S: Clone>(
         })
 }
 
-/// Whether `first` had ended before `second` began.
+/// Returns whether `first` completed before `second` began.
 pub fn before(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     first.completed_at.is_some_and(|at| at < second.invoked_at)
 }

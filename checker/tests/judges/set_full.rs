@@ -16,7 +16,7 @@ fn list() -> Op {
     Op::List { key: 1.into() }
 }
 
-/// A set that sometimes forgets, shows an old state, or shows something twice.
+/// A set that sometimes loses an element, returns a stale state, or returns a duplicate.
 struct Flawed {
     next: i64,
     states: Vec<Vec<i64>>,
@@ -30,7 +30,7 @@ impl Object for Flawed {
                 self.next += 1;
                 add(self.next)
             }
-            // Again, as by a client that tries twice.
+            // Repeat the last add, as a retrying client would.
             2 if self.next > 0 => add(self.next),
             _ => list(),
         }
@@ -68,7 +68,7 @@ fn flawed(rng: &mut Pcg64) -> Flawed {
     }
 }
 
-/// By the definition, element by element and read by read.
+/// Reference implementation that applies the definition to every element and every read.
 fn oracle(history: &History, linearizable: bool) -> Validity {
     let all = operations(history);
     let reads: Vec<_> = all
@@ -124,9 +124,10 @@ fn oracle(history: &History, linearizable: bool) -> Validity {
             }
         }
     }
-    match anything_seen {
-        true => Validity::Valid,
-        false => Validity::Unknown,
+    if anything_seen {
+        Validity::Valid
+    } else {
+        Validity::Unknown
     }
 }
 

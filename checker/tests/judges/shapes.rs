@@ -1,4 +1,4 @@
-//! Values and results of every shape, from text to verdict. The script `shapes.txt` explains its own notation.
+//! End-to-end tests with values and results of every type. `shapes.txt` documents its own notation.
 
 use checker::formats::{Format, Options, check_stream, read, read_for_model};
 use checker::history::jsonl::Writer;

@@ -6,10 +6,11 @@ use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
-/// Between two positions there is room for all events that nobody got.
+/// The distance between positions. It leaves room for every event that was not delivered.
 const GAP: i64 = 10;
 
-/// A stream that is compacted, and now and then loses, repeats, moves or foretells events.
+/// A stream with compaction that occasionally loses, repeats or reorders events, or delivers them before they are
+/// published.
 #[derive(Default)]
 struct Flawed {
     events: Vec<i64>,
@@ -64,7 +65,7 @@ impl Object for Flawed {
     }
 }
 
-/// A watch says that the first event after a position is this one, at another.
+/// A watch's claim that `event`, at position `at`, is the first event after position `after`.
 struct Claim<'a> {
     after: i64,
     at: i64,
@@ -72,7 +73,7 @@ struct Claim<'a> {
     watch: Operation<'a>,
 }
 
-/// Tries every order of the writes that are left, each at the first position that the claims allow.
+/// Tries every order of the remaining writes, placing each at the first position that the claims allow.
 fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) -> bool {
     let of = |event: i64| claims.iter().filter(move |claim| claim.event == event);
     let is_due = |(event, write): &(i64, Operation<'_>)| write.is_ok() || of(*event).count() > 0;
@@ -83,9 +84,12 @@ fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) ->
                     || of(*other).any(|claim| before(&claim.watch, write))
             });
             let fits = |at: &i64| {
-                claims.iter().all(|claim| match claim.event == *event {
-                    true => claim.at == *at,
-                    false => !(claim.after + 1..=claim.at).contains(at),
+                claims.iter().all(|claim| {
+                    if claim.event == *event {
+                        claim.at == *at
+                    } else {
+                        !(claim.after + 1..=claim.at).contains(at)
+                    }
                 })
             };
             let rest = [&left[..place], &left[place + 1..]].concat();
@@ -128,9 +132,10 @@ fn random_streams_are_judged_by_trying_all_orders() {
     for seed in 0..crate::cases::cases(10_000) {
         let history = play(&mut Pcg64::seed_from_u64(seed), 10, &mut Flawed::default());
         let verdict = check(&Subscriptions, &history);
-        let wrong = match is_explained(&history) {
-            true => Validity::Invalid,
-            false => Validity::Valid,
+        let wrong = if is_explained(&history) {
+            Validity::Invalid
+        } else {
+            Validity::Valid
         };
         assert_ne!(
             verdict.valid,

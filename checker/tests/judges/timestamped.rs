@@ -8,7 +8,7 @@ use checker::{History, Key, Mop, Op, Ret, Seen, Validity, Value};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
-/// Versions by their commits. Snapshots may be old, and the clock may go back.
+/// A multi-version store whose snapshots may be stale and whose clock may go backwards.
 #[derive(Default)]
 struct Store(Vec<(i64, Key, Value)>, i64);
 
@@ -52,7 +52,7 @@ impl Object for Store {
     }
 }
 
-/// Holds each committed transaction against all others.
+/// Reference implementation that compares each committed transaction with all others.
 fn holds(level: Timestamped, history: &History) -> bool {
     let mut all = operations(history);
     all.retain(Operation::is_ok);

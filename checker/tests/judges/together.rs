@@ -1,4 +1,4 @@
-//! Several checkers over one history: what one says changes with what all of them look at.
+//! Several checkers on one history: each verdict depends on which operations the checkers cover together.
 
 use crate::notation;
 use checker::{Budget, Checker, History, Validity, Verdict, check_all, checkers_for, stats::Stats};
@@ -44,7 +44,7 @@ fn an_operation_that_nobody_looks_at_makes_the_verdict_unknown() {
         assert_eq!(valid, Validity::Unknown, "{model}");
         assert_eq!(
             reason,
-            "the enqueue at index 4 is not looked at by this model"
+            "the enqueue at index 4 is not checked by this model"
         );
     }
     assert_eq!(judged(&history, "register+fifo-queue").0, Validity::Valid);
@@ -57,7 +57,7 @@ fn registers_and_lists_in_one_history_need_both_models() {
         assert_eq!(judged(&both, model).0, Validity::Unknown, "{model}");
     }
     assert_eq!(judged(&both, "list-append+rw-register").0, Validity::Valid);
-    // Nil is what registers and lists hold at first, and the append is for lists.
+    // Nil is the initial value of both registers and lists, but only the list model covers the append.
     let lost = notation::history("0 0 append 1 5\n2 0 txn 1 = -");
     assert_eq!(judged(&lost, "rw-register").0, Validity::Unknown);
     assert_eq!(judged(&lost, "causal").0, Validity::Unknown);
@@ -72,7 +72,7 @@ fn where_no_time_is_told_between_processes_nothing_rests_on_it() {
     let (valid, reason) = judged(&stale, "register");
     assert_eq!(valid, Validity::Unknown);
     assert!(
-        reason.starts_with("the history tells no order in time"),
+        reason.starts_with("the history has no real-time order"),
         "{reason}"
     );
     assert_eq!(judged(&stale, "sequential:register").0, Validity::Valid);

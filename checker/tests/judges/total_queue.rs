@@ -25,7 +25,7 @@ fn nothing() -> Ret {
     Ret::Value(Value::Nil)
 }
 
-/// A queue that loses and repeats.
+/// A queue that loses and duplicates values.
 struct Lossy {
     held: Vec<i64>,
     values: i64,
@@ -34,9 +34,10 @@ struct Lossy {
 
 impl Object for Lossy {
     fn ask(&mut self, rng: &mut Pcg64) -> Op {
-        match rng.random_bool(0.45) {
-            true => enqueue(rng.random_range(0..self.values)),
-            false => dequeue(),
+        if rng.random_bool(0.45) {
+            enqueue(rng.random_range(0..self.values))
+        } else {
+            dequeue()
         }
     }
 
@@ -64,8 +65,8 @@ impl Object for Lossy {
     }
 }
 
-/// Whether each dequeue can be given an enqueue of its own such that all enqueues in `due` are given away,
-/// but for as many as `excused`; by trying all.
+/// Tries every matching of dequeues to distinct enqueues, looking for one that leaves at most `excused` of the `due`
+/// enqueues unmatched.
 fn matches(
     dequeues: &[&Operation<'_>],
     enqueues: &[&Operation<'_>],
@@ -117,16 +118,17 @@ pub fn oracle(history: &History) -> Validity {
     if !matches(&dequeues, &enqueues, none_taken, &lost, excused) {
         return Validity::Invalid;
     }
-    // What is missing beyond that may still be in it.
+    // Any other missing value may still be in the queue.
     let acknowledged = |e: &Operation<'_>| e.is_ok();
     let mut fewest = |due: &dyn Fn(&Operation<'_>) -> bool| {
         (0..).find(|missing| matches(&dequeues, &enqueues, none_taken, due, *missing))
     };
     let all_out = fewest(&acknowledged) == fewest(&lost);
     let nothing_came = dequeues.is_empty() && empty.is_none();
-    match enqueues.iter().any(|e| e.is_ok()) && all_out && !nothing_came {
-        true => Validity::Valid,
-        false => Validity::Unknown,
+    if enqueues.iter().any(|e| e.is_ok()) && all_out && !nothing_came {
+        Validity::Valid
+    } else {
+        Validity::Unknown
     }
 }
 

@@ -22,7 +22,8 @@ fn step(accounts: &mut BTreeMap<Key, i64>, op: &Op) -> Ret {
     Ret::Done
 }
 
-/// Transfers of which halves may be missing, whatever their clients were told; then the accounts are read.
+/// Generates transfers, either half of which may be lost regardless of the reported outcome, followed by reads of the
+/// accounts.
 fn random(rng: &mut Pcg64, rounds: usize) -> String {
     let (mut text, mut held) = (OPENED.to_owned(), [200; 3]);
     for process in 1..5 {

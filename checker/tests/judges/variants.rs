@@ -1,4 +1,5 @@
-//! Broadcast, repeated deliveries, predicates, a linearizable bank, repeated suffixes and initial values; and how files tell of them and of logs.
+//! Tests broadcast, at-least-once queues, predicate inserts, the linearizable bank, repeated suffixes and initial
+//! values, and parsing these workloads and Kafka logs from files.
 
 use crate::agreement::{Witness, agree, check};
 use crate::scene::{Object, before, linearizable, operations};
@@ -7,7 +8,7 @@ use checker::{Checker, History, Key, Op, Ret, Validity, Value, checkers_for};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// Numbers, with what is asked of them and what they answer.
+/// An object defined by its state, a generator of operations, and a function that applies them.
 struct Numbers(
     Vec<i64>,
     fn(&mut Pcg64) -> Op,
@@ -19,11 +20,12 @@ impl Object for Numbers {
         self.1(rng)
     }
 
-    /// Now and then an effect is lost.
+    /// Occasionally discards the operation's effect.
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
-        match rng.random_bool(0.15) {
-            true => self.2(&mut self.0.clone(), op),
-            false => self.2(&mut self.0, op),
+        if rng.random_bool(0.15) {
+            self.2(&mut self.0.clone(), op)
+        } else {
+            self.2(&mut self.0, op)
         }
     }
 }
@@ -58,12 +60,15 @@ fn collection(held: &mut Vec<i64>, op: &Op) -> Ret {
 
 #[test]
 fn random_broadcasts_are_judged_by_comparing_each_read_with_each_message() {
-    let ask = |rng: &mut Pcg64| match rng.random_bool(0.3) {
-        true => Op::Add {
-            key: KEY,
-            value: rng.random_range(0..9),
-        },
-        false => Op::List { key: KEY },
+    let ask = |rng: &mut Pcg64| {
+        if rng.random_bool(0.3) {
+            Op::Add {
+                key: KEY,
+                value: rng.random_range(0..9),
+            }
+        } else {
+            Op::List { key: KEY }
+        }
     };
     let oracle = |history: &History| {
         let all = operations(history);
@@ -105,12 +110,15 @@ fn random_broadcasts_are_judged_by_comparing_each_read_with_each_message() {
 
 #[test]
 fn a_queue_that_may_repeat_is_a_total_queue_without_the_repeats() {
-    let ask = |rng: &mut Pcg64| match rng.random_bool(0.4) {
-        true => Op::Enqueue {
-            key: KEY,
-            value: Value::Int(rng.random()),
-        },
-        false => Op::Dequeue { key: KEY },
+    let ask = |rng: &mut Pcg64| {
+        if rng.random_bool(0.4) {
+            Op::Enqueue {
+                key: KEY,
+                value: Value::Int(rng.random()),
+            }
+        } else {
+            Op::Dequeue { key: KEY }
+        }
     };
     let oracle = |history: &History| {
         let (mut once, mut seen) = (history.clone(), std::collections::HashSet::new());
@@ -255,7 +263,7 @@ fn texts_with_repeated_pieces_are_judged_by_trying_all_orders() {
 
 #[test]
 fn files_tell_of_them() {
-    // Operations one after the other: `f`, the value of the invocation, that of the answer.
+    // Each script lists sequential operations as `f`, the invocation's value, and the completion's value.
     for (name, script, expected) in [
         (
             "kafka",
@@ -265,27 +273,27 @@ fn files_tell_of_them() {
         (
             "kafka",
             "send 7 0;send 8 0",
-            "invalid log 0 lost a record to another",
+            "invalid lost record: log 0 has two records at the same offset",
         ),
         (
             "kafka",
             "send 7 0;poll 0 []",
-            "invalid log 0 lost a record:",
+            "invalid lost record in log 0:",
         ),
         (
             "kafka",
             "send 7 0;poll 0 [[0,7],[1,7]]",
-            "invalid log 0 has a record twice",
+            "invalid duplicate record in log 0",
         ),
         (
             "kafka",
             "send 7 1;send 8 0",
-            "invalid log 0 is out of order",
+            "invalid records out of order in log 0",
         ),
         (
             "kafka",
             "send 7 0;send 8 1;poll 0 [[1,8]];poll 0 [[0,7]]",
-            "invalid log 0 skipped",
+            "invalid skipped record in log 0",
         ),
         (
             "kafka",
@@ -300,7 +308,7 @@ fn files_tell_of_them() {
         (
             "broadcast",
             "broadcast 1 1;read null []",
-            "invalid message 1",
+            "invalid lost message: 1",
         ),
         (
             "adya-g2",

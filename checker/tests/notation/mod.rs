@@ -1,4 +1,4 @@
-//! Histories in lines of a short notation, which `tests/histories/README.md` tells.
+//! Parses histories from the short notation that `tests/histories/README.md` describes.
 
 use checker::History;
 use serde_json::{Value as Json, json};
@@ -52,7 +52,7 @@ pub fn history(script: &str) -> History {
         .unwrap_or_else(|error| panic!("{error}\n{file}"))
 }
 
-/// What is asked for, as in a history file.
+/// Converts an invocation to the fields of a history event.
 fn asked(words: &[&str]) -> Json {
     let (f, first) = (words[0], value(words[1]));
     match f {
@@ -79,7 +79,7 @@ fn asked(words: &[&str]) -> Json {
     }
 }
 
-/// The same with what it gave.
+/// Adds the result to the fields of an invocation.
 fn given(mut asked: Json, text: &str) -> Json {
     let several = || values(text).into_iter();
     let given = match asked["f"].as_str().expect("an operation has a name") {
@@ -109,7 +109,7 @@ fn values(text: &str) -> Vec<Json> {
     texts.map(value).collect()
 }
 
-/// A number or a text; `-`, or nothing, is nil.
+/// Parses a number or a string. `-` and the empty string are nil.
 fn value(text: &str) -> Json {
     match text.parse::<i64>() {
         Ok(number) => json!(number),

@@ -1,15 +1,18 @@
-//! Shows again what checkers claim that ask for no order: by the definition of each property, from the
-//! few operations of the core. Claims that nobody else did something are held against all operations.
+//! Independently confirms violations reported by checkers that do not search for an order.
+//!
+//! Each function applies the definition of a property to the operations of the minimal counterexample (`core`).
+//! Negative claims, such as "no operation removed this element", are verified against the whole history (`all`).
 
 use crate::history::Operation;
 use crate::{Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
-/// Elements that a read lacks, of which so many are looked for in all others.
+/// Maximum number of missing elements to search for in the whole history.
 const LOST_MAX: usize = 8;
 
-/// How the operations of `core` contradict the property of the checker of that name; `None` where that
-/// is not known here, or they do not.
+/// Describes how the operations in `core` violate the property of the named checker.
+///
+/// Returns `None` if they do not violate it, or if this module does not know the checker.
 pub fn shown(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     match checker {
         "set-full" | "ledger" => lost(core, all, Lost::ForGood)
@@ -24,8 +27,10 @@ pub fn shown(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Op
     }
 }
 
-/// How a few operations contradict a list, a set or a counter that looks like one object, where all orders are
-/// too many to be tried. `None` also where there are other operations.
+/// Describes how `core` violates the linearizability of a list, set or counter. This is for counterexamples that are
+/// too large to try every order.
+///
+/// Returns `None` if no violation is found, or if `core` contains other kinds of operation.
 pub fn of_lists(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let are = |known: fn(&Op) -> bool| core.iter().all(|operation| known(operation.op()));
     let adds = || {
@@ -49,12 +54,12 @@ pub fn of_lists(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String>
         .or_else(|| more_often_than_added(core, all))
 }
 
-/// What became of the elements that a few operations name: looked up once among all.
+/// The adds of each element that `core` mentions, collected in one pass over the whole history.
 struct Elements<'a>(HashMap<(&'a Key, i64), Element>);
 
 #[derive(Clone, Copy, Default)]
 struct Element {
-    /// How often it was, or may have been, added, and when that began first.
+    /// Number of adds that succeeded or may have succeeded.
     added: usize,
     first_added_at: Option<usize>,
 }
@@ -85,8 +90,8 @@ impl<'a> Elements<'a> {
     }
 }
 
-/// A list shows an element before one whose append had ended when its own began; both were appended
-/// once.
+/// Finds a list read that orders two elements against the real-time order of their appends. Only elements that were
+/// appended once are considered.
 fn out_of_order(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let elements = Elements::of(core, all);
     let appends = core
@@ -97,13 +102,13 @@ fn out_of_order(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String>
         .filter(|((key, value), _)| elements.get(key, *value).added == 1)
         .collect();
     core.iter().filter_map(listed).find_map(|(key, items)| {
-        // Of those shown so far, the one whose append began last.
+        // The append that was invoked last, among the elements visited so far.
         let mut latest: Option<(&Operation<'_>, i64)> = None;
         items.iter().find_map(|item| {
             let append = *appends.get(&(key, *item))?;
             if let Some((_, later)) = latest.filter(|(latest, _)| append.precedes(latest)) {
                 return Some(format!(
-                    "the append of {item} had ended before that of {later} began, and a read shows {later} first"
+                    "the append of {item} completed before the append of {later} began, but a read returned {later} first"
                 ));
             }
             if latest.is_none_or(|(latest, _)| latest.invoked_at < append.invoked_at) {
@@ -124,13 +129,22 @@ fn more_often_than_added(core: &[Operation<'_>], all: &[Operation<'_>]) -> Optio
         items.iter().find_map(|item| {
             let (there, put) = (times[item], elements.get(key, *item).added);
             (there > put).then(|| {
-                format!("a read shows {item} {there} times, and it was put there {put} times")
+                let (there, put) = (times_text(there), times_text(put));
+                format!("a read returned {item} {there}, but it was added {put}")
             })
         })
     })
 }
 
-/// The element that an operation adds.
+/// Formats a count as "once", "2 times" and so on.
+fn times_text(count: usize) -> String {
+    match count {
+        1 => "once".to_owned(),
+        count => format!("{count} times"),
+    }
+}
+
+/// Returns the key and the element that an operation adds.
 fn added<'a>(operation: &Operation<'a>) -> Option<(&'a Key, i64)> {
     match operation.op() {
         Op::Add { key, value } | Op::Append { key, value } => Some((key, *value)),
@@ -152,16 +166,16 @@ fn read<'a>(operation: &Operation<'a>) -> Option<(&'a Key, &'a Value)> {
     }
 }
 
-/// What counts as lost.
+/// When a missing element counts as lost.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lost {
-    /// What one read lacks.
+    /// As soon as one read misses it.
     AtOnce,
-    /// What no read after that one shows either.
+    /// Only if no later read returns it either.
     ForGood,
 }
 
-/// An acknowledged element that a later read lacks, and nobody removed.
+/// Finds an acknowledged element that is missing from a later read although it was never removed.
 fn lost(core: &[Operation<'_>], all: &[Operation<'_>], lost: Lost) -> Option<String> {
     let lists = core
         .iter()
@@ -191,11 +205,12 @@ fn lost(core: &[Operation<'_>], all: &[Operation<'_>], lost: Lost) -> Option<Str
         })
     };
     let (_, value, _) = lacking.take(LOST_MAX).find(is_lost)?;
-    let lacks = format!("{value} was acknowledged before a read began that lacks it");
+    let lacks =
+        format!("{value} was acknowledged before the start of a read that does not contain it");
     Some(match lost {
-        Lost::AtOnce => format!("{lacks}, and nobody took it out"),
+        Lost::AtOnce => format!("{lacks}, and it was never removed"),
         Lost::ForGood => {
-            format!("{lacks}, nobody took it out, and no read shows it from then on")
+            format!("{lacks}, it was never removed, and no later read contains it")
         }
     })
 }
@@ -205,7 +220,7 @@ fn twice_in_a_read(core: &[Operation<'_>]) -> Option<String> {
         let mut sorted = items.to_vec();
         sorted.sort_unstable();
         let pair = sorted.windows(2).find(|pair| pair[0] == pair[1])?;
-        Some(format!("a read shows {} twice", pair[0]))
+        Some(format!("a read returned {} twice", pair[0]))
     })
 }
 
@@ -218,12 +233,12 @@ fn added_by_nobody(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<Stri
             began.is_none() || began >= reader.completed_at
         })?;
         Some(format!(
-            "a read shows {stranger}, which nobody had added before it ended, or only one who failed"
+            "a read returned {stranger}, which had not been added by the time the read completed (failed adds do not count)"
         ))
     })
 }
 
-/// Reads of the same accounts that hold different amounts together, or one below zero.
+/// Finds a negative balance, or two reads of the same accounts with different totals.
 fn totals(core: &[Operation<'_>]) -> Option<String> {
     let mut known: Option<(Vec<&Key>, i128)> = None;
     for operation in core {
@@ -257,13 +272,13 @@ fn same_id(core: &[Operation<'_>]) -> Option<String> {
     core.iter()
         .find_map(|operation| match (operation.op(), operation.ret()) {
             (Op::Generate { .. }, Some(Ret::Value(id))) if !known.insert(id) => {
-                Some(format!("the id {id} was given out twice"))
+                Some(format!("the id {id} was generated twice"))
             }
             _ => None,
         })
 }
 
-/// An element that was taken more often than anybody may have put it there.
+/// Finds an element that was dequeued more often than it can have been enqueued.
 fn taken_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let taken = |operation: &Operation<'_>| match (operation.op(), operation.ret()) {
         (Op::Dequeue { key }, Some(Ret::Value(value))) if *value != Value::Nil => {
@@ -271,7 +286,7 @@ fn taken_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<Stri
         }
         _ => None,
     };
-    // How often each was taken, and put there.
+    // The number of dequeues and enqueues of each element.
     let mut times: HashMap<(Key, Value), (usize, usize)> = HashMap::new();
     for value in core.iter().filter_map(taken) {
         times.entry(value).or_default().0 += 1;
@@ -286,11 +301,14 @@ fn taken_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<Stri
     core.iter().filter_map(taken).find_map(|value| {
         let (taken, put) = times[&value];
         let value = &value.1;
-        (taken > put).then(|| format!("{value} was taken {taken} times and put there {put} times"))
+        (taken > put).then(|| {
+            let (taken, put) = (times_text(taken), times_text(put));
+            format!("{value} was dequeued {taken} but enqueued {put}")
+        })
     })
 }
 
-/// Of two reads one after the other, the second gives less.
+/// Finds two non-overlapping reads where the second returns a smaller value than the first.
 fn went_back(core: &[Operation<'_>]) -> Option<String> {
     core.iter().find_map(|first| {
         let (key, before) = read(first)?;
@@ -307,7 +325,7 @@ fn went_back(core: &[Operation<'_>]) -> Option<String> {
     })
 }
 
-/// A read of a counter below all that was certainly there, or above all that can have been.
+/// Finds a counter read outside the range that the adds allow.
 fn out_of_bounds(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     core.iter().find_map(|reader| {
         let (_, value) = read(reader)?;
@@ -319,11 +337,11 @@ fn out_of_bounds(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String
         let (least, most) = bounds(reader, all);
         let outside = seen < least || seen > most;
         outside
-            .then(|| format!("the adds allow {least} to {most} at that time, and {value} was read"))
+            .then(|| format!("the adds allow {least} to {most} at that time, but {value} was read"))
     })
 }
 
-/// The least and the most that a read of a counter can have seen, whatever the order.
+/// Returns the minimum and maximum value that a counter read can return under any order of the adds.
 pub(crate) fn bounds(reader: &Operation<'_>, all: &[Operation<'_>]) -> (i128, i128) {
     let (mut least, mut most) = (0i128, 0i128);
     for operation in all.iter().filter(|one| one.failure().is_none()) {

@@ -1,4 +1,4 @@
-//! Puts an explanation together from its parts.
+//! Builds an [`Explanation`]: shrinks the history, confirms the counterexample, and selects what to draw.
 
 use super::drawing::{Located, OPERATIONS_MAX, choose, draw};
 use super::explanation::{Anomaly, Core, Explanation, Witness};
@@ -14,24 +14,25 @@ use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
-/// Anomalies that are drawn, one of each name.
+/// Maximum number of anomalies to draw. At most one of each type is drawn.
 const ANOMALIES_MAX: usize = 4;
-/// Steps of a cycle that are drawn; of a longer one no picture helps.
+/// Maximum length of a cycle to draw. A diagram of a longer cycle is unreadable.
 const STEPS_MAX: usize = 24;
-/// Of the time, this share is for shrinking.
+/// Fraction of the time budget that is spent on shrinking.
 const SHRINKING: f64 = 0.7;
-/// Of one judgement while shrinking.
+/// Time limit for checking one candidate history while shrinking.
 const JUDGEMENT: Duration = Duration::from_secs(2);
 const JUDGEMENT_MEMORY: usize = 512 << 20;
-/// Configurations that the second search may remember.
+/// Maximum number of configurations that the independent search may store.
 const CONFIGURATIONS: usize = 300_000;
-/// Bytes of the core as a history file.
+/// Maximum size in bytes of the history file that is embedded in an explanation.
 const FILE_MAX: usize = 64 << 10;
-/// No event takes less of it.
+/// Lower bound on the size in bytes of a serialized event.
 const EVENT_MIN: usize = 32;
 
-/// Explains an invalid verdict that `checker` gave of `history`, within about `time`; `None` if the
-/// verdict is not invalid or the history is none.
+/// Explains the invalid `verdict` that `checker` returned for `history`, taking at most about `time`.
+///
+/// Returns `None` if the verdict is not invalid or the history is malformed.
 pub fn explain(
     history: &History,
     checker: &dyn Checker,
@@ -42,7 +43,7 @@ pub fn explain(
     explain_within(history, checker, verdict, Budget { time, memory })
 }
 
-/// As [`explain`], within limits of memory, too. The steps of an explanation, one after the other.
+/// Like [`explain`], but also limits memory.
 pub fn explain_within(
     history: &History,
     checker: &dyn Checker,
@@ -101,12 +102,17 @@ pub fn explain_within(
     let (faults, more_faults) = faults::active(history, &moments);
     if more_faults > 0 {
         remarks.push(format!(
-            "{more_faults} more faults were active and are not shown"
+            "{} also active (not shown)",
+            if more_faults == 1 {
+                "1 earlier fault was".to_owned()
+            } else {
+                format!("{more_faults} earlier faults were")
+            }
         ));
     }
     let anomalies = anomalies(verdict, &operations, deadline, &mut remarks);
     if !anomalies.is_empty() {
-        // All of a circle are wrong together; the pictures name them alike.
+        // No single transaction of a cycle is to blame. Label them as the cycle diagram does.
         for one in &mut drawn {
             one.stuck = false;
             one.label = format!("T{}: {}", one.index, one.label);
@@ -133,8 +139,10 @@ pub fn explain_within(
     })
 }
 
-/// A part of the history that is wrong by itself, as small as was found in time, and the part that is drawn: it may have
-/// more of what the verdict names.
+/// Shrinks the history within the time limit.
+///
+/// Returns a summary, the counterexample, and the history to draw. The latter may include additional operations that
+/// the verdict mentions.
 fn smaller_part(
     checker: &dyn Checker,
     history: &History,
@@ -143,10 +151,10 @@ fn smaller_part(
     time: Duration,
     remarks: &mut Vec<String>,
 ) -> Option<(Core, History, History)> {
-    // A consumer's position depends on all its polls, and leaving some out would make up skips and losses.
+    // A consumer's position depends on all of its polls, so removing some would create false skips and losses.
     if history.events.iter().any(|event| is_request(&event.op)) {
         let named = super::shrink::only(history, &hints.operations).ok()?;
-        remarks.push("only the operations that the verdict names are shown".to_owned());
+        remarks.push("only the operations mentioned in the verdict are shown".to_owned());
         return Some((Core::default(), named.clone(), named));
     }
     let Some(shrunk) = shrink_under(
@@ -158,7 +166,7 @@ fn smaller_part(
     )
     .ok()?
     else {
-        remarks.push("a smaller part that is wrong by itself was not found in time".to_owned());
+        remarks.push("no smaller counterexample was found within the time limit".to_owned());
         let named = super::shrink::only(history, &hints.operations).ok()?;
         return Some((Core::default(), named.clone(), named));
     };
@@ -168,16 +176,17 @@ fn smaller_part(
         minimal: shrunk.minimal,
         ..Core::default()
     };
-    // A picture should show what its sentence tells.
+    // The diagram should include the operations that the verdict's reason mentions.
     let has_more = shrunk.with_named.events.len() > shrunk.core.events.len();
-    let drawn = match has_more && decide(&shrunk.with_named) == Validity::Invalid {
-        true => shrunk.with_named,
-        false => shrunk.core.clone(),
+    let drawn = if has_more && decide(&shrunk.with_named) == Validity::Invalid {
+        shrunk.with_named
+    } else {
+        shrunk.core.clone()
     };
     Some((core, shrunk.core, drawn))
 }
 
-/// What the verdict's details tell of the place to look at.
+/// Extracts the key and the operations that the verdict's details point to.
 fn hints(verdict: &Verdict, operations: &[Operation<'_>]) -> Hints {
     let mut named: BTreeSet<u64> = numbers(verdict.details.get("operations")).collect();
     if named.is_empty() {
@@ -192,13 +201,13 @@ fn hints(verdict: &Verdict, operations: &[Operation<'_>]) -> Hints {
         Json::String(text) => Some(Key::from(text.as_str())),
         _ => None,
     });
-    // A key is only a hint if some operation has it.
+    // Ignore a key that no operation uses.
     let key = key.filter(|key| {
         operations
             .iter()
             .any(|operation| operation.op().key() == Some(key))
     });
-    // Some name an operation by the event of its completion.
+    // Some checkers identify an operation by the index of its completion.
     let is_named = |operation: &&Operation<'_>| {
         let events = [Some(operation.invocation), operation.completion];
         let mut events = events.into_iter().flatten();
@@ -216,8 +225,7 @@ fn numbers(list: Option<&Json>) -> impl Iterator<Item = u64> {
     list.filter_map(Json::as_u64)
 }
 
-/// The operation by whose completion the part became invalid: the first completion up to which the judge
-/// calls it so. As a position in the operations.
+/// Returns the position in `operations` of the operation whose completion ends the shortest invalid prefix of `part`.
 fn stuck(
     part: &History,
     operations: &[Operation<'_>],
@@ -232,7 +240,7 @@ fn stuck(
         };
         decide(&beginning) == Validity::Invalid
     };
-    // From the end: in a minimal part it is one of the last.
+    // Search backwards: in a minimal counterexample it is one of the last completions.
     let mut found = None;
     for completion in completions(operations).iter().rev().take(OPERATIONS_MAX) {
         if !refuted(completion) {
@@ -243,7 +251,7 @@ fn stuck(
     found
 }
 
-/// A second look at a part of a history, by other means than the checker's where there are any.
+/// Confirms a counterexample, independently of the checker where possible.
 struct Looked<'l, 'h> {
     checker: &'l dyn Checker,
     /// The operations of the whole history.
@@ -270,9 +278,9 @@ impl Looked<'_, '_> {
             deadline: self.deadline,
             configurations: CONFIGURATIONS,
         };
-        let mut open = "no operation of the object is among them".to_owned();
+        let mut open = "none of the operations belongs to the checked object".to_owned();
         for operations in objects.values() {
-            // Of many operations all orders can't be tried: what they show is looked at first.
+            // With too many operations to try every order, look for a direct contradiction first.
             if operations.len() > ORDERS_MAX
                 && let Some(text) = claims::of_lists(&self.in_whole(operations), self.all)
             {
@@ -282,8 +290,8 @@ impl Looked<'_, '_> {
                 Refutation::Proven(text) => return Witness::of_its_own(true, text),
                 Refutation::Found(_) => {
                     open =
-                        "a second search found an order of these operations: the checker and it \
-                            disagree, please report this"
+                        "an independent search found a legal order of these operations, which contradicts \
+                         the checker; please report this as a bug"
                             .to_owned();
                 }
                 Refutation::Open(text) => open = text,
@@ -292,7 +300,7 @@ impl Looked<'_, '_> {
         Witness::of_its_own(false, open)
     }
 
-    /// For checkers that ask for no order.
+    /// Confirms the verdict of a checker that does not search for an order.
     fn claimed(
         &self,
         operations: &[Operation<'_>],
@@ -308,11 +316,11 @@ impl Looked<'_, '_> {
         let (confirmed, text) = match decide(part) {
             Validity::Invalid if stands_alone => (
                 true,
-                format!("{name} judges these operations alone invalid too"),
+                format!("{name} also rejects these operations in isolation"),
             ),
             _ => (
                 false,
-                "these operations alone were not judged again".to_owned(),
+                "the violation was not reproduced with these operations in isolation".to_owned(),
             ),
         };
         Witness {
@@ -322,7 +330,7 @@ impl Looked<'_, '_> {
         }
     }
 
-    /// The operations as the whole history has them: when they began and ended among all.
+    /// Returns the same operations with their event positions in the whole history.
     fn in_whole(&self, operations: &[Operation<'_>]) -> Vec<Operation<'_>> {
         let indices = operations.iter().map(|one| one.invocation.index);
         let indices: HashSet<u64> = indices.collect();
@@ -334,7 +342,7 @@ impl Looked<'_, '_> {
 }
 
 impl Witness {
-    /// Of a look that shares nothing with the checker.
+    /// Creates the result of a verification that shares no code with the checker.
     fn of_its_own(confirmed: bool, text: String) -> Self {
         Self {
             confirmed,
@@ -344,7 +352,7 @@ impl Witness {
     }
 }
 
-/// The first anomaly of each name, checked again.
+/// Returns the first anomaly of each type, each with the result of its verification.
 fn anomalies(
     verdict: &Verdict,
     operations: &[Operation<'_>],
@@ -367,26 +375,31 @@ fn anomalies(
         }
         let in_time = Instant::now() < deadline;
         anomaly.witness = match in_time.then(|| cycles::verify_among(operations, &anomaly)) {
-            None => Witness::of_its_own(false, "time for a second look ran out".to_owned()),
+            None => Witness::of_its_own(false, "the verification timed out".to_owned()),
             Some(Ok(text)) => Witness::of_its_own(true, text),
             Some(Err(flaw)) => Witness::of_its_own(false, flaw.to_string()),
         };
         anomalies.push(anomaly);
     }
     if unshown > 0 {
-        remarks.push(format!("{unshown} more anomalies are listed and not drawn"));
+        let noun = if unshown == 1 {
+            "anomaly is"
+        } else {
+            "anomalies are"
+        };
+        remarks.push(format!("{unshown} more {noun} listed but not drawn"));
     }
     anomalies
 }
 
-/// The part as a history file, if it is short.
+/// Serializes `part` as a history file. Returns `None` if it is too large.
 fn file(part: &History) -> Option<String> {
     if part.events.len() > FILE_MAX / EVENT_MIN {
         return None;
     }
     let mut writer = match &part.header {
         Some(header) => jsonl::Writer::new(Vec::new(), header).ok()?,
-        // Whoever left the header out names the model when the file is judged.
+        // The original had no header either, so the user passes the model when checking the file.
         None => jsonl::Writer::without_header(Vec::new()),
     };
     for event in &part.events {

@@ -1,9 +1,8 @@
-//! Checks the anomalies of transactions again: every dependency of a cycle from what the transactions
-//! wrote and read, by looking for the one place in the history that shows it.
+//! Independently verifies transactional anomalies.
 //!
-//! No graph is built and no order of versions is kept: a dependency is a claim about two transactions,
-//! and each claim is looked up in the operations alone ([`transactions::verify`]). `sightings` knows the
-//! anomalies that show without a cycle.
+//! This module builds neither a dependency graph nor a version order. Each edge of a reported cycle is a claim about
+//! two transactions, and [`transactions::verify`] looks for the reads and writes in the history that prove it.
+//! Anomalies without a cycle are verified in `acyclic`.
 
 use super::explanation::{Anomaly, CycleStep};
 use super::sightings;
@@ -13,30 +12,28 @@ use crate::transactions::{self, Datatype, EdgeKind, Name, Refuted, Scope};
 use crate::{History, Key, Mop, Op};
 use std::collections::HashSet;
 
-/// Why an anomaly is not confirmed.
+/// The reason why an anomaly could not be confirmed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    #[error("this is not a history: {0}")]
+    #[error("malformed history: {0}")]
     NoHistory(String),
-    #[error("no transaction of the history has the index {0}")]
+    #[error("the history has no transaction at index {0}")]
     Unknown(u64),
-    #[error("the transaction of index {0} stands there twice")]
+    #[error("the transaction at index {0} appears twice")]
     Twice(u64),
-    #[error("nothing shows that the transaction of index {0} happened")]
+    #[error("there is no evidence that the transaction at index {0} committed")]
     NotCommitted(u64),
-    #[error("a cycle has at least two transactions")]
+    #[error("a cycle needs at least two transactions")]
     Short,
-    #[error(
-        "a cycle needs a dependency after each transaction; after that of index {0} there is none"
-    )]
+    #[error("the cycle is not closed: the transaction at index {0} has no outgoing dependency")]
     Open(u64),
-    #[error("nothing in the history shows that {kind} leads from index {from} to index {to}")]
+    #[error("the history has no evidence of a {kind} dependency from index {from} to index {to}")]
     Unfounded { from: u64, to: u64, kind: String },
-    #[error("these dependencies are no {name}: {why}")]
+    #[error("these dependencies do not form a {name}: {why}")]
     Misnamed { name: String, why: &'static str },
-    #[error("the transactions named do not show a {0}")]
+    #[error("the listed transactions do not exhibit {0}")]
     NotShown(String),
-    #[error("there is no second look for {0}")]
+    #[error("independent verification is not implemented for {0}")]
     NoSecondLook(String),
     #[error(transparent)]
     Refuted(Refuted),
@@ -57,7 +54,7 @@ impl From<Refuted> for Flaw {
     }
 }
 
-/// Holds an anomaly against the history. The text says what was found.
+/// Verifies an anomaly against the history and returns a description of the evidence.
 pub fn verify(history: &History, anomaly: &Anomaly) -> Result<String, Flaw> {
     match history.operations() {
         Ok(operations) => verify_among(&operations, anomaly),
@@ -65,7 +62,7 @@ pub fn verify(history: &History, anomaly: &Anomaly) -> Result<String, Flaw> {
     }
 }
 
-/// Holds an anomaly against a history of these operations.
+/// Like [`verify`], for a history that has already been paired into operations.
 pub(super) fn verify_among(
     operations: &[Operation<'_>],
     anomaly: &Anomaly,
@@ -88,7 +85,7 @@ pub(super) fn verify_among(
     let wanted: Name = anomaly
         .name
         .parse()
-        .map_err(|_| misnamed("no cycle is called so"))?;
+        .map_err(|_| misnamed("that is not the name of a cycle type"))?;
     let steps = anomaly.steps.iter().map(|step| match step.edge {
         Some(_) => claimed(step),
         None => Err(Flaw::Open(step.index)),
@@ -98,39 +95,42 @@ pub(super) fn verify_among(
         Op::Txn { ops } => ops.iter().any(|op| matches!(op, Mop::Append { .. })),
         _ => false,
     };
-    let kind = match operations.iter().any(appends) {
-        true => Datatype::ListAppend,
-        false => Datatype::RwRegister,
+    let kind = if operations.iter().any(appends) {
+        Datatype::ListAppend
+    } else {
+        Datatype::RwRegister
     };
     let cycles = look_up(operations, kind, &steps)?;
     let has_reasons = anomaly.steps.iter().any(|step| !step.because.is_empty());
     if has_reasons {
         if !cycles.iter().all(|cycle| is_a(cycle, wanted)) {
-            return Err(misnamed("one of the cycles on which it rests is milder"));
+            return Err(misnamed("one of the supporting cycles is a weaker anomaly"));
         }
         return Ok(format!(
-            "each dependency was looked up again in the history, with those from which it follows, and they form a {}",
+            "each dependency and its premises were verified against the history, and they form a {}",
             anomaly.name
         ));
     }
     let assumes_order = cycles.iter().flatten().any(rests_on_order);
     if !cycles.iter().all(|cycle| is_called(cycle, wanted)) {
         return Err(misnamed(
-            "they are of other kinds, or rest on an order in time",
+            "they have other types, or they rely on real-time order",
         ));
     }
     let mut text = format!(
-        "each of the {} dependencies was looked up again in the history, and they form a {}",
+        "each of the {} dependencies was verified against the history, and they form a {}",
         steps.len(),
         anomaly.name
     );
     if assumes_order {
-        text.push_str(", provided that a register's versions follow the order in which they were written in time");
+        text.push_str(
+            ", provided that a register's versions follow the order of its writes in real time",
+        );
     }
     Ok(text)
 }
 
-/// The operations on the objects of the transactions that some steps name: nothing else is asked about.
+/// Returns the operations that access a key used by a transaction in `steps`. Verification needs no others.
 fn concerned<'a>(operations: &[Operation<'a>], steps: &[CycleStep]) -> Vec<Operation<'a>> {
     let (mut named, mut todo) = (HashSet::new(), vec![steps]);
     while let Some(steps) = todo.pop() {
@@ -156,7 +156,7 @@ fn keys_of(op: &Op) -> impl Iterator<Item = &Key> {
     ops.iter().map(Mop::key).chain(keys).chain(op.key())
 }
 
-/// What is claimed of a dependency, without the words.
+/// Converts a step to the dependency that it claims, dropping the descriptions.
 fn claimed(step: &CycleStep) -> Result<transactions::AnomalyStep, Flaw> {
     let edge = step.edge.as_deref().map(|edge| {
         let kinds = EdgeKind::ALL.into_iter();
@@ -173,12 +173,12 @@ fn claimed(step: &CycleStep) -> Result<transactions::AnomalyStep, Flaw> {
     })
 }
 
-/// Whether a dependency is there only if what was written later in time is the later version of a register.
+/// Returns whether a dependency assumes that a register's version order follows real time.
 fn rests_on_order((kind, scope): &(EdgeKind, Scope)) -> bool {
     *kind == EdgeKind::Rw && *scope == Scope::Realtime
 }
 
-/// Whether a cycle is called so, and not only counts as such a one.
+/// Returns whether `wanted` is the cycle's own type, rather than a broader type that includes it.
 fn is_called(cycle: &Edges, wanted: Name) -> bool {
     let Name::Cycle(shape, scope) = wanted else {
         return is_a(cycle, wanted);

@@ -1,4 +1,4 @@
-//! Which operations are drawn, and what a picture needs to know of each.
+//! Selects the operations to draw and collects the data that the diagram needs for each.
 
 use super::explanation::{Ending, LongestOrder, Shown, Taken};
 use super::frontier::Frontier;
@@ -9,18 +9,18 @@ use crate::history::Operation;
 use crate::{Event, Key, Op, Phase, Ret};
 use std::collections::BTreeSet;
 
-/// More operations are not drawn.
+/// Maximum number of operations to draw.
 pub const OPERATIONS_MAX: usize = 40;
-/// Of an object with more operations than this, the beginning of the legal order is told by its state,
-/// except so many operations before the stuck one.
+/// With more operations than this, a prefix of the legal order is replaced by the state that it produces.
 const LONG: usize = 16;
+/// Number of operations before the offending one that are always drawn.
 const LAST: usize = 6;
-/// With more operations than this, those that the sentence does not name are not drawn.
+/// With more operations than this, only those that the verdict mentions are drawn.
 const PREMISES_MAX: usize = 8;
-/// Elements that are told to be missing.
+/// Maximum number of missing elements to list in a label.
 const MISSED_MAX: usize = 3;
 
-/// The positions of the operations to draw.
+/// Returns the positions of the operations to draw.
 pub(super) fn choose(
     operations: &[Operation<'_>],
     located: Option<&Located>,
@@ -36,15 +36,15 @@ pub(super) fn choose(
         return window(operations, stuck, hints, remarks);
     }
     remarks.push(format!(
-        "{hidden} of these operations are not drawn: the picture begins with the state that they left"
+        "the diagram omits the first {hidden} of these operations and starts from the resulting state"
     ));
     let gone = &located.frontier.order[..hidden];
     let is_gone = |at: &usize| gone.iter().any(|own| located.positions[*own] == *at);
     (0..operations.len()).filter(|at| !is_gone(at)).collect()
 }
 
-/// Where no order is to be shown: of many operations, only those that the sentence names, if the rest is
-/// there just because these saw it.
+/// Selects operations when there is no legal order to show. From a large counterexample it takes only those that the
+/// verdict mentions, since the rest merely wrote the values that these observed.
 fn without_premises(
     operations: &[Operation<'_>],
     stuck: Option<usize>,
@@ -60,13 +60,13 @@ fn without_premises(
     let others = operations.len() - named.len();
     if others > 0 {
         remarks.push(format!(
-            "{others} of these operations are not drawn: the others saw what they had left"
+            "the diagram omits {others} of these operations, whose effects the others observed"
         ));
     }
     named.into_iter().collect()
 }
 
-/// All, or those that matter most.
+/// Selects all operations, or the most relevant ones if there are too many.
 fn window(
     operations: &[Operation<'_>],
     stuck: Option<usize>,
@@ -82,7 +82,7 @@ fn window(
     let mut chosen: BTreeSet<usize> = stuck.into_iter().collect();
     let named = |at: &usize| hints.operations.contains(&operations[*at].invocation.index);
     chosen.extend((0..operations.len()).filter(named).take(OPERATIONS_MAX / 2));
-    // The others that came last before it.
+    // Fill up with the operations that were invoked last before the offending one completed.
     for at in (0..operations.len()).rev() {
         if chosen.len() >= OPERATIONS_MAX {
             break;
@@ -92,14 +92,14 @@ fn window(
         }
     }
     remarks.push(format!(
-        "{} of these {} operations are not drawn",
+        "the diagram omits {} of these {} operations",
         operations.len() - chosen.len(),
         operations.len()
     ));
     chosen.into_iter().collect()
 }
 
-/// The operations of the window, and index and time of each of their events in order.
+/// Returns the operations in `window`, and the index and time of each of their events in history order.
 pub(super) fn draw(
     operations: &[Operation<'_>],
     window: &[usize],
@@ -159,7 +159,7 @@ pub(super) fn draw(
     (shown, moments)
 }
 
-/// Elements that the drawn operations had added before a read began, and that it does not show.
+/// Returns the elements that `read` misses although a drawn operation added them before it began.
 fn missed(read: &Operation<'_>, operations: &[Operation<'_>], window: &[usize]) -> Vec<String> {
     let (Op::List { key }, Some(Ret::List(items))) = (read.op(), read.ret()) else {
         return Vec::new();
@@ -179,16 +179,16 @@ fn missed(read: &Operation<'_>, operations: &[Operation<'_>], window: &[usize]) 
         .collect()
 }
 
-/// The completion of an operation, if it says how it ended.
+/// Returns the operation's completion, unless its outcome is unknown.
 fn known_end<'a>(operation: &Operation<'a>) -> Option<&'a Event> {
     operation
         .completion
         .filter(|event| !matches!(event.phase, Phase::Info(_)))
 }
 
-/// The place where the object of the stuck operation gets stuck.
+/// The point at which the linearization of the offending operation's object cannot continue.
 pub(super) struct Located {
-    /// The object's operations, as positions among all.
+    /// Positions of this object's operations among all operations.
     positions: Vec<usize>,
     culprit: usize,
     frontier: Frontier,
@@ -211,8 +211,8 @@ impl Located {
         })
     }
 
-    /// How many operations at the beginning of a long legal order can be told by the state that they
-    /// left: none that the verdict names.
+    /// Returns the length of the prefix of a long legal order that can be replaced by its resulting state. The prefix
+    /// contains no operation that the verdict mentions.
     fn hidden(&self, operations: &[Operation<'_>], hints: &Hints) -> usize {
         if operations.len() <= LONG {
             return 0;
@@ -227,8 +227,7 @@ impl Located {
             .min(self.frontier.before.saturating_sub(LAST))
     }
 
-    /// For a picture of the operations in `window`; `None` if it lacks others than those at the
-    /// beginning of the order.
+    /// Converts the order to positions in `window`. Returns `None` if `window` omits more than a prefix of the order.
     pub fn place(self, window: &[usize]) -> Option<LongestOrder> {
         let drawn = |own: usize| window.iter().position(|at| *at == self.positions[own]);
         let order = &self.frontier.order;

@@ -1,105 +1,105 @@
-//! What an explanation says, as plain data: serialized into `results.json`, drawn by the pages.
+//! The data model of an explanation. It is serialized into `results.json` and rendered by the HTML pages.
 
 use crate::history::faults::FaultColor;
 use serde::{Deserialize, Serialize};
 
-/// Why a verdict is invalid.
+/// The explanation of an invalid verdict.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// What is wrong, by which operations, in one sentence.
+    /// One sentence that describes the violation and the operations involved.
     pub sentence: String,
-    /// The object that was refuted, for example `key 7`; empty where there is no single one.
+    /// The object that violates the model, for example `key 7`. Empty if there is no single object.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub object: String,
     pub core: Core,
     /// The operations to be drawn, in the order of their invocations.
     pub operations: Vec<Shown>,
-    /// Where an order of the operations gets stuck, for objects that are judged by order.
+    /// The longest legal order, for checkers that search for a linearization.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<LongestOrder>,
-    /// The anomalies of transactions, the gravest first.
+    /// Transactional anomalies, most severe first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
-    /// What was broken meanwhile.
+    /// The faults that were active while the operations ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpan>,
     pub witness: Witness,
-    /// The core as lines of a history file, to be judged again by anyone.
+    /// The counterexample as a history file, so that it can be checked again.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub history: String,
 }
 
-/// How small the violation became.
+/// A summary of the counterexample (the "core") that shrinking produced.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Core {
-    /// Operations that are wrong by themselves.
+    /// Number of operations in the counterexample.
     pub operations: usize,
-    /// Operations of the whole history.
+    /// Number of operations in the whole history.
     pub of: usize,
-    /// Leave out any one, with those that depend on it, and the rest is legal.
+    /// Whether removing any one operation, together with its dependents, makes the rest legal.
     pub minimal: bool,
-    /// Why it may be larger than need be, or why some are not shown.
+    /// Notes on why the counterexample may not be minimal, or why some operations are not shown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
 }
 
-/// An operation in a picture.
+/// An operation in a diagram.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Shown {
     /// Index of the invocation event.
     pub index: u64,
     pub process: u64,
-    /// Short: `read 1`.
+    /// A short label, such as `read 1`.
     pub label: String,
-    /// Whole, as part of a sentence.
+    /// A full description for use in a sentence.
     pub told: String,
-    /// Nanoseconds since the start.
+    /// Invocation time in nanoseconds since the start of the history.
     pub from: u64,
-    /// Absent if it never completed, or with unknown outcome.
+    /// Completion time, or `None` if the operation never completed or its outcome is unknown.
     pub to: Option<u64>,
-    /// Places of the invocation and of the completion among the events that are drawn: the order in real
-    /// time, also where two moments are equal.
+    /// Position of the invocation among the drawn events. Together with `completed_at` it gives the real-time order,
+    /// even when timestamps are equal.
     pub invoked_at: usize,
     pub completed_at: Option<usize>,
     pub fate: Ending,
-    /// Whether it is the one by whose completion the history became invalid.
+    /// Whether this is the offending operation, whose completion made the history invalid.
     #[serde(default)]
     pub stuck: bool,
-    /// Whether it is there only because the sentence names it: the core does without.
+    /// Whether the operation is shown only because the verdict mentions it, and is not part of the counterexample.
     #[serde(default)]
     pub beside: bool,
 }
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Ending {
     Happened,
     Failed,
-    /// It may have happened, then or later.
+    /// The operation may have taken effect at any time after its invocation, or never.
     Unknown,
 }
 
-/// The longest legal order, and what could have followed. Operations are positions in
-/// [`Explanation::operations`].
+/// The longest legal order, and the states that the offending operation could have observed. Operations are identified
+/// by their positions in [`Explanation::operations`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LongestOrder {
-    /// The operation that can't follow.
+    /// The offending operation, which cannot be linearized.
     pub stuck: usize,
-    /// The state at first, or after the operations that are not drawn.
+    /// The initial state, or the state after the operations that are not drawn.
     pub initial: String,
-    /// How many operations at the beginning of the order are not drawn.
+    /// Number of operations at the start of the order that are not drawn.
     #[serde(default)]
     pub hidden: usize,
     pub order: Vec<Taken>,
-    /// How many of `order` stand before the operation that can't follow, at the latest.
+    /// Maximum number of steps of `order` that can precede the offending operation.
     pub before: usize,
-    /// The states that it may have found, in all orders, and in which it can't do what it did.
+    /// The states that the offending operation could observe in any order and that contradict its result.
     pub states: Vec<String>,
-    /// The states in which it can, but then the others can't follow.
+    /// The states that allow its result but leave no legal order for the remaining operations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fitting: Vec<String>,
-    /// Whether these are all.
+    /// Whether `states` and `fitting` are exhaustive.
     pub complete: bool,
 }
 
@@ -107,19 +107,19 @@ pub struct LongestOrder {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Taken {
     pub operation: usize,
-    /// The state after it.
+    /// The state after this step.
     pub after: String,
 }
 
-/// An anomaly of transactions: a cycle, or a few transactions that are wrong together.
+/// A transactional anomaly: a dependency cycle, or a few transactions that contradict each other.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
     pub name: String,
     #[serde(default)]
     pub why: String,
-    /// Those of a cycle each lead to the next, the last to the first.
+    /// The transactions involved. In a cycle, each has an edge to the next, and the last to the first.
     pub steps: Vec<CycleStep>,
-    /// Set when the explanation is made: what checking it again came to.
+    /// The result of independent verification, filled in when the explanation is built.
     #[serde(default)]
     pub witness: Witness,
 }
@@ -128,42 +128,42 @@ pub struct Anomaly {
 pub struct CycleStep {
     /// Index of the invocation event.
     pub index: u64,
-    /// `T3: r(x, [1]) append(y, 2)`
+    /// The transaction as text, such as `T3: r(x, [1]) append(y, 2)`.
     pub text: String,
     /// `ww`, `wr`, `rw`, `process` or `realtime`: the dependency to the next step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub edge: Option<String>,
-    /// What shows it.
+    /// The evidence for the dependency.
     #[serde(default)]
     pub why: String,
-    /// What it follows from, where nothing shows it by itself.
+    /// The dependencies that imply this one, if it has no direct evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<CycleStep>,
 }
 
-/// Whether a second look, by other means, agrees.
+/// The result of verifying a violation a second time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Witness {
     pub confirmed: bool,
-    /// Whether the second look shares nothing with the first.
+    /// Whether the verification shares no code with the checker.
     #[serde(default)]
     pub independent: bool,
-    /// How that is known, or why it is not.
+    /// How the violation was confirmed, or why it was not.
     pub text: String,
 }
 
 /// A fault that was active while the operations ran.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultSpan {
-    /// `kill n1`
+    /// The fault and its targets, such as `kill n1`.
     pub name: String,
     pub kind: String,
     #[serde(default)]
     pub color: FaultColor,
-    /// Nanoseconds since the start.
+    /// Start time in nanoseconds since the start of the history.
     pub from: u64,
     pub to: Option<u64>,
-    /// Places among the events that are drawn: it began after so many of them, and ended after so many.
+    /// Number of drawn events that precede the start of the fault. `to_at` is the same for its end.
     pub from_at: usize,
     pub to_at: usize,
 }

@@ -1,4 +1,4 @@
-//! Which faults were active while a few operations ran, from the nemesis events of the history.
+//! Finds the faults that were active during the drawn operations, using the history's nemesis events.
 
 use super::explanation::FaultSpan;
 use crate::History;
@@ -6,15 +6,15 @@ use crate::history::NemesisEvent;
 use crate::history::faults::{FaultColor, FaultTraits};
 use serde_json::Value as Json;
 
-/// Faults that are shown.
+/// Maximum number of faults to show.
 const SHOWN_MAX: usize = 6;
 
-/// What a nemesis event does, by its name: our own files say `kill` and `heal-kill`, others `start-kill`
-/// and `stop-kill`, or `start` and `stop`.
+/// The meaning of a nemesis event, derived from its name. shakedown writes `kill` and `heal-kill`; other tools write
+/// `start-kill` and `stop-kill`, or `start` and `stop`.
 enum Deed<'a> {
     Begins(&'a str),
     Ends(&'a str),
-    /// Tried, without effect.
+    /// An injection that had no effect.
     Fails,
 }
 
@@ -32,8 +32,8 @@ fn deed(f: &str) -> Deed<'_> {
     }
 }
 
-/// The faults active between the first and the last of `moments`: the events that are drawn, each with
-/// its index and its time. With how many more there were.
+/// Returns the faults that were active between the first and the last of `moments`, and the number of faults omitted.
+/// `moments` holds the index and time of each drawn event.
 pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usize) {
     let (Some((first, _)), Some((last, _))) = (moments.first(), moments.last()) else {
         return (Vec::new(), 0);
@@ -42,7 +42,7 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
     for event in &history.nemesis {
         match deed(&event.f) {
             Deed::Begins(kind) => {
-                // Some tools record the order and then its completion.
+                // Some tools record both the invocation and the completion of a nemesis operation.
                 let again = spans.iter().any(|(span, _, end, id)| {
                     span.kind == kind && end.is_none() && *id == id_of(event)
                 });
@@ -73,7 +73,7 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
         })
         .collect();
     let more = active.len().saturating_sub(SHOWN_MAX);
-    // The latest are the likely ones.
+    // Keep the most recent faults, which are the most likely causes.
     active.drain(..more);
     (active, more)
 }
@@ -105,7 +105,7 @@ fn begun(kind: &str, event: &NemesisEvent) -> FaultSpan {
     }
 }
 
-/// As the event says; of histories that don't, by the kind's name.
+/// Returns the color recorded in the event. For older histories it is derived from the fault's kind.
 fn color(kind: &str, event: &NemesisEvent) -> FaultColor {
     let said = event.value.get("color").cloned();
     said.and_then(|said| serde_json::from_value(said).ok())

@@ -1,9 +1,9 @@
-//! Where a few operations get stuck: the longest legal beginning, and the states in which the operation
-//! that can't follow may have found the object.
+//! Finds where linearization gets stuck: the longest legal prefix, and the states that the offending operation could
+//! have observed.
 //!
-//! The search is asked for orders of all others in which the operation has a place that real time allows it, and
-//! there changes nothing: the states at these places are the possible ones. If nothing can be completed unless it takes
-//! effect, it may do so at another place, as if its outcome were unknown.
+//! The search looks for orders of all other operations, with the offending operation inserted as a no-op at a position
+//! that real time allows. The states at those positions are the possible ones. If no order exists unless the operation
+//! takes effect, it may take effect at another position, as if its outcome were unknown.
 
 use crate::history::Operation;
 use crate::linearizability::Linearizable;
@@ -13,31 +13,33 @@ use crate::model::Model;
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
-/// Of more operations no picture helps.
+/// Maximum number of operations to analyze. A diagram of more is unreadable.
 const OPERATIONS_MAX: usize = 64;
-/// So many states are looked for, in so much time.
+/// Maximum number of possible states to collect.
 const STATES_MAX: usize = 64;
 const TIME: Duration = Duration::from_secs(2);
 
-/// What is known of a place where no order can go on.
+/// The point beyond which no legal order can be extended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frontier {
-    /// A longest legal order without the operation that can't follow, as positions in the operations.
+    /// A longest legal order without the offending operation, as positions in the operations.
     pub order: Vec<usize>,
-    /// The state at first, and after each of `order`.
+    /// The initial state, followed by the state after each step of `order`.
     pub after: Vec<String>,
-    /// How many of `order` stand before the operation that can't follow.
+    /// Number of steps of `order` that precede the offending operation.
     pub before: usize,
-    /// The states that it may have found, in which it can't do what it did.
+    /// The states that the offending operation could observe and that contradict its result.
     pub states: Vec<String>,
-    /// The states that it may have found, in which it can; but then the others can't follow.
+    /// The states that allow its result but leave no legal order for the remaining operations.
     pub fitting: Vec<String>,
-    /// Whether these are all.
+    /// Whether `states` and `fitting` are exhaustive.
     pub complete: bool,
 }
 
-/// The place where `culprit` is stuck, given that everything up to its completion, without it, has an
-/// order; `None` if there is none, or the operations are too many to walk.
+/// Finds the point at which `culprit` cannot be linearized.
+///
+/// The other operations must have a legal order up to its completion. Returns `None` if they do not, or if there are
+/// too many operations.
 pub fn frontier<M: Model>(
     initial: &M,
     operations: &[Operation<'_>],
@@ -51,13 +53,13 @@ pub fn frontier<M: Model>(
     let limits = limits(Instant::now() + TIME, usize::MAX);
     let checker = Linearizable::new(initial.clone(), |_| true);
     let (places, complete) = checker.places(operations, &stuck, STATES_MAX, limits);
-    // The order in which most stands before the stuck operation; of these, the shortest.
+    // Pick the order with the most operations before the culprit, and the shortest one on a tie.
     let longest = places.iter();
     let longest = longest.max_by_key(|place| (place.before, Reverse(place.order.len())))?;
     let mut state = initial.clone();
     let mut after = vec![state.describe()];
     for at in &longest.order {
-        // As known when the culprit completed.
+        // Use only the results that were known when the culprit completed.
         let known = |_: &_| *at != culprit && operations[*at].completed_at < Some(end);
         state = state.step(operations[*at].op(), operations[*at].ret().filter(known))?;
         after.push(state.describe());

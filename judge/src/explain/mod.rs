@@ -1,12 +1,12 @@
-//! Why a history is invalid, told so that a reader believes it.
+//! Explains why a history is invalid, with evidence that a reader can verify.
 //!
-//! [`explain`] takes a verdict apart: [`shrink`] finds the few operations that are wrong by themselves,
-//! [`verify`], [`cycles`] and [`claims`] show that again by means of their own, [`frontier`] finds where the
-//! operations get stuck and what could have been there. The outcome is an [`Explanation`]: plain data in
-//! words and numbers, to be drawn by others and kept beside the verdict as [`DETAIL`].
+//! [`explain`] works in three steps. [`shrink`] reduces the history to a minimal counterexample, called the *core*.
+//! [`verify`], [`cycles`] and [`claims`] confirm the violation independently of the checker. [`frontier`] finds where
+//! linearization gets stuck and which states were possible there. The result is an [`Explanation`]: plain data that is
+//! stored in the verdict's details under [`DETAIL`] and rendered elsewhere.
 //!
-//! Everything here is bounded: by a time, by a number of operations that are shown, by limits of each
-//! search. What is left out is said.
+//! Every step is bounded in time, in search space, and in the number of operations shown. The explanation reports what
+//! it omits.
 
 pub mod claims;
 mod compose;
@@ -41,23 +41,23 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-#[deprecated(note = "it is called LongestOrder")]
+#[deprecated(note = "renamed to LongestOrder")]
 pub type Place = LongestOrder;
 
-#[deprecated(note = "it is called Ending")]
+#[deprecated(note = "renamed to Ending")]
 pub type Fate = Ending;
 
-#[deprecated(note = "it is called CycleStep")]
+#[deprecated(note = "renamed to CycleStep")]
 pub type Step = CycleStep;
 
-/// The name under which a verdict's details keep its explanation.
+/// The key of the explanation in a verdict's details.
 pub const DETAIL: &str = "explanation";
 
-/// Time for one explanation that interactive users do not mind.
+/// A time limit for one explanation that suits interactive use.
 pub const TIME: Duration = Duration::from_secs(10);
 
-/// Explains every invalid verdict of [`check_all`](crate::check_all) and puts the explanation among its
-/// details. An explanation that fails takes no verdict with it: the verdict says so instead.
+/// Adds an explanation to the details of every invalid verdict from [`check_all`](crate::check_all). If explaining
+/// fails, the verdict is kept and records the failure.
 pub fn explain_all(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -68,7 +68,7 @@ pub fn explain_all(
     explain_all_within(history, checkers, verdicts, Budget { time, memory });
 }
 
-/// As [`explain_all`], each within limits of time and memory.
+/// Like [`explain_all`], with a time and memory budget for each explanation.
 pub fn explain_all_within(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -92,7 +92,7 @@ pub fn explain_all_within(
         match told {
             Json::Null => verdict.details.insert(
                 "unexplained".to_owned(),
-                json!("the explanation itself failed; the verdict stands"),
+                json!("generating the explanation failed, which does not affect the verdict"),
             ),
             told => verdict.details.insert(DETAIL.to_owned(), told),
         };
@@ -101,7 +101,8 @@ pub fn explain_all_within(
 }
 
 impl Explanation {
-    /// The explanation that a verdict carries, if it holds together: it may come from a file.
+    /// Returns the explanation stored in a verdict. It may have been read from a file, so one with inconsistent indices
+    /// is rejected.
     pub fn of(verdict: &Verdict) -> Option<Self> {
         let explanation: Self =
             serde_json::from_value(verdict.details.get(DETAIL)?.clone()).ok()?;

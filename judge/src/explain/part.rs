@@ -1,4 +1,4 @@
-//! A part of an invalid history that is invalid too, and what can be left out of it.
+//! An invalid subhistory, and the delta debugging that removes operations from it.
 
 use super::traces::Requirements;
 use crate::findings::completions;
@@ -6,15 +6,15 @@ use crate::history::Operation;
 use crate::{Event, History, Validity};
 use std::time::{Duration, Instant};
 
-/// An answer `unknown` after this time means that the judge gave up, not that nothing is to be judged.
+/// An `unknown` verdict that took longer than this is a timeout, not a history with nothing to check.
 const GIVEN_UP: Duration = Duration::from_millis(500);
 
-/// Asks whether histories are invalid, until the time is up.
+/// Checks candidate histories until a deadline.
 pub(super) struct Judge<'j> {
     judge: &'j dyn Fn(&History) -> Validity,
     deadline: Instant,
     pub judged: u64,
-    /// Histories that could not be judged in time.
+    /// Number of histories whose check timed out.
     pub given_up: u64,
 }
 
@@ -33,7 +33,7 @@ impl<'j> Judge<'j> {
     }
 
     pub fn is_invalid(&mut self, history: &History) -> bool {
-        // Nothing that succeeded, nothing that could be wrong.
+        // A history without a successful operation cannot be invalid.
         let succeeded = |event: &Event| matches!(event.phase, crate::Phase::Ok(_));
         if self.is_late() || !history.events.iter().any(succeeded) {
             return false;
@@ -48,7 +48,7 @@ impl<'j> Judge<'j> {
     }
 }
 
-/// The history of some operations of `whole`, with the events before position `cut` only.
+/// Builds a history from some operations of `whole`, keeping only the events before position `cut`.
 pub(super) fn history_of<'o, 'h: 'o>(
     whole: &History,
     operations: impl Iterator<Item = &'o Operation<'h>>,
@@ -72,15 +72,15 @@ pub(super) fn history_of<'o, 'h: 'o>(
     }
 }
 
-/// Some operations of a history.
+/// A subset of the operations of a history.
 pub(super) struct Part<'h> {
     pub whole: &'h History,
-    /// In the order of their invocations.
+    /// The operations, in invocation order.
     pub operations: Vec<Operation<'h>>,
     pub requirements: Requirements,
-    /// Those that the verdict names.
+    /// Whether the verdict mentions each operation.
     pub named: Vec<bool>,
-    /// Only the events before this position count.
+    /// Events at or after this position are ignored.
     pub cut: usize,
 }
 
@@ -91,35 +91,35 @@ impl Part<'_> {
         history_of(self.whole, kept, self.cut)
     }
 
-    /// Lets the part end with the first completion up to which it is invalid already: for properties that
-    /// can only get worse.
+    /// Truncates the subhistory to its shortest invalid prefix. This assumes a safety property: every extension of an
+    /// invalid prefix is invalid.
     pub fn cut_off(&mut self, judge: &mut Judge<'_>) {
         let ends = completions(&self.operations).into_iter();
         let ends: Vec<usize> = ends.map(|(end, _)| end).collect();
         let all = vec![true; self.operations.len()];
-        // All of it is invalid, and so is what was found to be when time ran out.
+        // Binary search. The whole is known to be invalid, so the result is an invalid prefix even after a timeout.
         let others = &ends[..ends.len().saturating_sub(1)];
         let bad = others.partition_point(|end| {
             self.cut = end + 1;
             judge.is_late() || !judge.is_invalid(&self.history(&all))
         });
-        // Not worth it where nothing is cut off.
+        // Do not set a cut that removes no completion.
         self.cut = match ends.get(bad) {
             Some(end) if bad + 1 < ends.len() => end + 1,
             _ => usize::MAX,
         };
     }
 
-    /// Leaves out what can be left out, in ever smaller pieces. True if nothing more can.
+    /// Removes operations in chunks of decreasing size. Returns true if the result is minimal.
     ///
-    /// Once a part without some operation was found legal, every smaller part without it is: so that
-    /// operation stays for good, with all that it requires, and nobody is asked again.
+    /// If a subhistory is legal without some operation, so is every smaller subhistory without it. That operation and
+    /// its dependencies are therefore pinned and never tested again.
     pub fn reduce(&self, kept: &mut Vec<bool>, judge: &mut Judge<'_>) -> bool {
         let given_up = judge.given_up;
         let mut stays = vec![false; kept.len()];
         let is_named = |at: &usize| self.named[*at];
         let mut order: Vec<usize> = (0..kept.len()).filter(|at| kept[*at]).collect();
-        // One that requires many decides on all of these.
+        // Try operations with many dependencies first: pinning one pins all of its dependencies.
         let mut leaders: Vec<usize> = order.clone();
         leaders.sort_by_key(|at| std::cmp::Reverse(self.requirements.count(*at)));
         leaders.truncate(LEADERS_MAX);
@@ -139,7 +139,7 @@ impl Part<'_> {
             }
         }
         order.retain(|at| kept[*at]);
-        // The named ones stay as long as possible: they are what the sentence tells of.
+        // Remove the operations that the verdict mentions last, so that the result matches its reason.
         order.sort_by_key(|at| self.named[*at]);
         order.retain(|at| !stays[*at]);
         let mut piece = order.len().div_ceil(2).max(1);
@@ -165,7 +165,7 @@ impl Part<'_> {
         judge.given_up == given_up
     }
 
-    /// What is left without some operations and those that require them, if that is invalid.
+    /// Removes `gone` and their dependents, and returns the remaining operations if they are still invalid.
     fn without(
         &self,
         kept: &[bool],
@@ -182,7 +182,7 @@ impl Part<'_> {
         (!lacks && judge.is_invalid(&self.history(&less))).then_some(less)
     }
 
-    /// Notes that an operation can't be left out, nor can whom it requires.
+    /// Marks an operation and its dependencies as impossible to remove.
     fn fix(&self, at: usize, kept: &[bool], stays: &mut [bool]) {
         let mut fixed = vec![false; kept.len()];
         fixed[at] = true;
@@ -193,5 +193,5 @@ impl Part<'_> {
     }
 }
 
-/// Of those that the verdict names, and of those that require most, so many are tried first.
+/// How many of the mentioned operations, and of those with the most dependencies, are tried individually first.
 const LEADERS_MAX: usize = 8;

@@ -1,27 +1,27 @@
-//! A sequential object without its type: what explanations need of a model behind a checker.
+//! A type-erased view of a checker's model, for use by explanations.
 
 use super::frontier::Frontier;
 use super::verify::{Limits, Refutation};
 use crate::history::Operation;
 use crate::{Key, Op};
 
-/// The object that a checker holds histories against. All methods take operations of one
-/// [`partition`](Self::partition), in the order of their invocations.
+/// The sequential specification that a checker compares histories with. The methods take the operations of one
+/// [`partition`](Self::partition), in invocation order.
 pub trait Sequential {
-    /// Whether the checker judges such operations at all.
+    /// Returns whether the checker handles this operation.
     fn owns(&self, op: &Op) -> bool;
 
-    /// The independent object that an operation concerns; `None`: all is one.
+    /// Returns the key of the independent object that `op` accesses, or `None` if there is only one object.
     fn partition(&self, op: &Op) -> Option<Key>;
 
-    /// See [`Model::TRACEABLE`](crate::model::Model::TRACEABLE).
+    /// Returns the model's [`Model::TRACEABLE`](crate::model::Model::TRACEABLE).
     fn is_traceable(&self) -> bool {
         true
     }
 
-    /// Shows, independently of the checker, that there is no legal order; see [`super::verify::refute`].
+    /// Proves independently of the checker that there is no legal order; see [`super::verify::refute`].
     fn refute(&self, operations: &[Operation<'_>], limits: Limits) -> Refutation;
 
-    /// Where an operation is stuck; see [`super::frontier::frontier`].
+    /// Finds the point at which `culprit` cannot be linearized; see [`super::frontier::frontier`].
     fn frontier(&self, operations: &[Operation<'_>], culprit: usize) -> Option<Frontier>;
 }

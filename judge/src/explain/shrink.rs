@@ -1,13 +1,13 @@
-//! Finds the few operations of an invalid history that are wrong by themselves.
+//! Shrinks an invalid history to a minimal counterexample.
 //!
-//! The judge is asked about small parts of the history first: the operations that the verdict names, then
-//! those around them, ever more; then all on their key, and all there are. Of the first part that is invalid,
-//! operations are left out in halves, quarters and so on down to one by one (delta debugging: Zeller and
-//! Hildebrandt 2002). An operation goes together with those that require it ([`Traces`]), so that the rest is
-//! wrong for a reason of the whole and not because nobody wrote what is read.
+//! Small subhistories are checked first: the operations that the verdict mentions, then growing windows around them,
+//! then all operations on their key, and finally the whole history. The first invalid subhistory is reduced by delta
+//! debugging (Zeller and Hildebrandt 2002), which removes halves, then quarters, and so on down to single operations.
+//! An operation is always removed together with its dependents ([`Traces`]). Otherwise shrinking would create
+//! violations that the original lacks, such as a read of a value that was never written.
 //!
-//! The result is *1-minimal* in this sense: leave out any one operation, with those that require it, and
-//! the rest is not invalid any more.
+//! The result is *1-minimal*: removing any one operation, together with its dependents, leaves a history that is no
+//! longer invalid.
 
 use super::part::{Judge, Part, history_of};
 use super::sequential::Sequential;
@@ -17,39 +17,39 @@ use crate::{History, Key, Validity};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// How many operations before and after a place are looked at: first so many, then [`MORE`] times as many.
+/// Initial number of operations on each side of a window. Each attempt multiplies it by [`MORE`].
 const AROUND: usize = 32;
 const MORE: usize = 16;
 
-/// Larger parts are made smaller by looking around the place where they become invalid.
+/// Subhistories with more operations are first narrowed to a window around the point where they become invalid.
 const LARGE: usize = 512;
 
-/// What the verdict tells of the place to look at.
+/// Where to start looking for a counterexample, according to the verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hints {
-    /// The object that was refuted.
+    /// The key of the object that violates the model.
     pub key: Option<Key>,
-    /// Indices of the invocations of the operations that the verdict names.
+    /// Invocation indices of the operations that the verdict mentions.
     pub operations: Vec<u64>,
 }
 
-/// A smaller history that is invalid too.
+/// The result of shrinking: a smaller history that is still invalid.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shrunk {
     pub core: History,
-    /// Indices of the invocations of its operations.
+    /// Invocation indices of the operations in `core`.
     pub operations: Vec<u64>,
-    /// The core and, of the operations that the verdict names, those that require no others.
+    /// `core` plus those operations mentioned in the verdict that need no further dependencies.
     pub with_named: History,
-    /// Whether leaving out any one operation, with those that require it, makes it legal.
+    /// Whether removing any one operation, together with its dependents, makes `core` legal.
     pub minimal: bool,
-    /// Why it is not certain that it is minimal.
+    /// The reason why shrinking stopped before it proved minimality.
     pub stopped: Option<String>,
-    /// How many histories were judged.
+    /// Number of candidate histories that were checked.
     pub judged: u64,
 }
 
-/// Shrinks an invalid history; `None` if the judge does not call it invalid (in time).
+/// Shrinks an invalid history. Returns `None` if `judge` does not find it invalid within `time`.
 pub fn shrink(
     history: &History,
     hints: &Hints,
@@ -59,7 +59,7 @@ pub fn shrink(
     shrink_under(None, history, hints, judge, time)
 }
 
-/// The same where the judge holds histories against this object.
+/// Like [`shrink`], for a checker whose model is `object`.
 pub(super) fn shrink_under(
     object: Option<&dyn Sequential>,
     history: &History,
@@ -83,8 +83,8 @@ pub(super) fn shrink_under(
 }
 
 impl Shrunk {
-    /// The core without one operation and those that require it: what it is minimal against. `history` is
-    /// the one that was shrunk, `index` that of the operation's invocation.
+    /// Returns the core without the operation invoked at `index` and without its dependents. Minimality is defined by
+    /// these subhistories. `history` is the original history.
     pub fn without(&self, history: &History, index: u64) -> Result<History, StructureError> {
         let operations = history.operations()?;
         let mut kept = vec![false; operations.len()];
@@ -101,7 +101,7 @@ impl Shrunk {
     }
 }
 
-/// The history of some of the operations, by the indices of their invocations.
+/// Returns the subhistory of the operations with the given invocation indices.
 pub fn only(history: &History, indices: &[u64]) -> Result<History, StructureError> {
     let operations = history.operations()?;
     let kept = positions(&operations, indices);
@@ -109,7 +109,7 @@ pub fn only(history: &History, indices: &[u64]) -> Result<History, StructureErro
     Ok(history_of(history, kept, usize::MAX))
 }
 
-/// The places of operations, in order, by the indices of their invocations.
+/// Converts invocation indices to sorted positions in `operations`.
 fn positions(operations: &[Operation<'_>], indices: &[u64]) -> Vec<u32> {
     let indices: BTreeSet<u64> = indices.iter().copied().collect();
     let all = (0..).zip(operations);
@@ -118,12 +118,12 @@ fn positions(operations: &[Operation<'_>], indices: &[u64]) -> Vec<u32> {
         .collect()
 }
 
-/// Looks for a part that is invalid.
+/// Searches for a small invalid subhistory.
 struct CoreSearch<'o, 'h> {
     history: &'h History,
     operations: &'o [Operation<'h>],
     traces: Traces<'o, 'h>,
-    /// Places of those that the verdict names.
+    /// Positions of the operations that the verdict mentions.
     named: Vec<u32>,
     key: Option<&'o Key>,
 }
@@ -136,9 +136,10 @@ impl<'h> CoreSearch<'_, 'h> {
             let mut part = self.part(&all, cut);
             part.cut_off(judge);
             cut = part.cut;
-            members = Some(match all.len() > LARGE {
-                true => self.near_cut(&all, cut, judge).unwrap_or(all),
-                false => all,
+            members = Some(if all.len() > LARGE {
+                self.near_cut(&all, cut, judge).unwrap_or(all)
+            } else {
+                all
             });
         }
         let members = members?;
@@ -146,19 +147,22 @@ impl<'h> CoreSearch<'_, 'h> {
         let mut kept = vec![true; members.len()];
         let mut minimal = part.reduce(&mut kept, judge);
         if part.cut != usize::MAX && !judge.is_late() {
-            // What was open at the cut has a completion after all: shown as it was, if that does no harm.
+            // Restore the completions that the cut removed, provided that the history stays invalid.
             cut = std::mem::replace(&mut part.cut, usize::MAX);
-            match judge.is_invalid(&part.history(&kept)) {
-                true => minimal = part.reduce(&mut kept, judge),
-                false => part.cut = cut,
+            if judge.is_invalid(&part.history(&kept)) {
+                minimal = part.reduce(&mut kept, judge)
+            } else {
+                part.cut = cut
             }
         }
         let given_up = self.traces.gave_up();
         let stopped = (!minimal || given_up).then(|| match judge.is_late() {
-            true => "time ran out while it was made smaller".to_owned(),
-            false if given_up => "too many operations hang together".to_owned(),
+            true => "shrinking reached its time limit".to_owned(),
+            false if given_up => {
+                "shrinking stopped because too many operations depend on each other".to_owned()
+            }
             false => format!(
-                "{} smaller histories could not be judged in time",
+                "the check timed out on {} of the smaller histories",
                 judge.given_up
             ),
         });
@@ -192,7 +196,7 @@ impl<'h> CoreSearch<'_, 'h> {
         }
     }
 
-    /// A part and, of the operations that the verdict names, those that require no others.
+    /// Returns `members` plus those operations mentioned in the verdict that need no further dependencies.
     fn with_named(&self, mut members: BTreeSet<u32>, cut: usize) -> History {
         members.extend(&self.named);
         let members: Vec<u32> = members.into_iter().collect();
@@ -224,8 +228,8 @@ impl<'h> CoreSearch<'_, 'h> {
             .then_some(members)
     }
 
-    /// The operations that the verdict names, with whom they require, if these are enough; else with those
-    /// around them.
+    /// Returns the operations that the verdict mentions and their dependencies if they are invalid, and otherwise an
+    /// invalid window around them.
     fn near_named(&self, judge: &mut Judge<'_>) -> Option<Vec<u32>> {
         if self.named.is_empty() {
             return None;
@@ -246,7 +250,7 @@ impl<'h> CoreSearch<'_, 'h> {
         self.around(&all, &self.named, usize::MAX, judge)
     }
 
-    /// The operations around the completion with which `all` become invalid.
+    /// Returns an invalid window around the completion that makes `all` invalid.
     fn near_cut(&self, all: &[u32], cut: usize, judge: &mut Judge<'_>) -> Option<Vec<u32>> {
         let last = |at: &&u32| match cut {
             usize::MAX => true,
@@ -256,8 +260,7 @@ impl<'h> CoreSearch<'_, 'h> {
         self.around(all, &[*last], cut, judge)
     }
 
-    /// Of `all`, those that began a little before or after one of `places`, with whom they require: ever
-    /// more, until they are invalid.
+    /// Grows windows of `all` around each of `places`, including dependencies, until they form an invalid history.
     fn around(
         &self,
         all: &[u32],

@@ -1,17 +1,16 @@
-//! Anomalies of transactions that show without a cycle: each is looked up in the few transactions that
-//! are said to show it.
+//! Verifies transactional anomalies that involve no cycle, using the reads and writes of the reported transactions.
 
 use super::cycles::Flaw;
 use super::explanation::Anomaly;
 use crate::history::Operation;
 use crate::{Key, Mop, Op, Ret, Seen, Value};
 
-/// All operations of the history that an anomaly is looked up in.
+/// The operations that an anomaly is verified against.
 struct Looked<'o, 'a> {
     all: &'o [Operation<'a>],
 }
 
-/// Holds an anomaly against the transactions that it names.
+/// Verifies that the transactions listed in `anomaly` exhibit it.
 pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<String, Flaw> {
     let (name, looked) = (anomaly.name.as_str(), &Looked { all: operations });
     let steps = anomaly.steps.iter().map(|step| {
@@ -39,19 +38,20 @@ pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<
         "internal" | "future-read" => steps.iter().any(|one| contradicts_itself(one)),
         _ => return Err(Flaw::NoSecondLook(name.to_owned())),
     };
-    match shown {
-        true => Ok(format!(
-            "it was looked up again in what {} wrote and read",
+    if shown {
+        Ok(format!(
+            "it was verified against the reads and writes of {}",
             match steps.len() {
                 1 => "this transaction".to_owned(),
                 n => format!("these {n} transactions"),
             }
-        )),
-        false => Err(Flaw::NotShown(name.to_owned())),
+        ))
+    } else {
+        Err(Flaw::NotShown(name.to_owned()))
     }
 }
 
-/// G1a: a committed transaction read what only a failed one wrote.
+/// G1a (aborted read): a committed transaction read a value that only a failed transaction wrote.
 fn read_of_a_failed(
     looked: &Looked<'_, '_>,
     writer: &Operation<'_>,
@@ -64,7 +64,7 @@ fn read_of_a_failed(
         })
 }
 
-/// G1b: the version read ends with what its writer itself wrote over in the same transaction.
+/// G1b (intermediate read): a transaction read a version that its writer overwrote within the same transaction.
 fn read_between(looked: &Looked<'_, '_>, writer: &Operation<'_>, reader: &Operation<'_>) -> bool {
     let written: Vec<(&Key, Value)> = writes(writer).collect();
     written.iter().enumerate().any(|(at, (key, value))| {
@@ -80,8 +80,8 @@ fn read_between(looked: &Looked<'_, '_>, writer: &Operation<'_>, reader: &Operat
     })
 }
 
-/// A list holds an element of a failed transaction before one of another transaction; or a register's
-/// version of a failed one was read by who then wrote it.
+/// Dirty update: a list has an element from a failed transaction before one from another transaction, or a transaction
+/// read a failed transaction's version of a register and then wrote the register.
 fn built_upon_a_failed(
     looked: &Looked<'_, '_>,
     failed: &Operation<'_>,
@@ -106,7 +106,7 @@ fn built_upon_a_failed(
         })
 }
 
-/// Two reads of a list of which neither is the beginning of the other.
+/// Incompatible order: neither of two reads of a list is a prefix of the other.
 fn contradict(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     reads(first).any(|(key, one)| {
         reads(second).any(|(of, other)| match (one, other) {
@@ -118,7 +118,7 @@ fn contradict(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     })
 }
 
-/// Two committed transactions read the same version of an object, and both wrote it.
+/// Lost update: two committed transactions read the same version of an object, and both wrote it.
 fn both_replaced(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     let before_writing = |operation: &Operation<'_>, key: &Key| -> Option<Seen> {
         let step = seen(operation).find(|(step, _)| step.key() == key)?;
@@ -133,7 +133,7 @@ fn both_replaced(first: &Operation<'_>, second: &Operation<'_>) -> bool {
         })
 }
 
-/// A read of something that nobody wrote.
+/// Garbage read: a read returned a value that was never written.
 fn read_of_nobody(looked: &Looked<'_, '_>, reader: &Operation<'_>) -> bool {
     let unwritten = |key: &Key, value: &Value| {
         let mut all = looked.all.iter().flat_map(writes);
@@ -157,7 +157,8 @@ fn read_twice(reader: &Operation<'_>) -> bool {
     })
 }
 
-/// A transaction whose reads are not what it had read and written before, or show what it wrote later.
+/// Internal anomaly or future read: a read contradicts the transaction's earlier steps, or returns one of its later
+/// writes.
 fn contradicts_itself(operation: &Operation<'_>) -> bool {
     let steps: Vec<(&Mop, &Seen)> = seen(operation).collect();
     steps.iter().enumerate().any(|(at, (step, seen))| {
@@ -170,7 +171,7 @@ fn contradicts_itself(operation: &Operation<'_>) -> bool {
                 let expected = last.map(|(step, seen)| match (step, seen) {
                     (Mop::Write { value, .. }, _) => Some(value.clone()),
                     (_, Seen::Value(value)) => Some(value.clone()),
-                    // Nothing also stands for a list without elements.
+                    // Nil also represents an empty list.
                     (_, Seen::List(items)) if items.is_empty() => Some(Value::Nil),
                     _ => None,
                 });
@@ -207,12 +208,12 @@ fn contradicts_itself(operation: &Operation<'_>) -> bool {
 }
 
 impl<'a> Looked<'_, 'a> {
-    /// Everything that committed transactions read, in all of the history.
+    /// Returns the reads of all committed transactions.
     fn reads(&self) -> impl Iterator<Item = (&'a Key, &'a Seen)> + '_ {
         self.all.iter().flat_map(reads)
     }
 
-    /// Whether nobody but `operation` writes this value to the key.
+    /// Returns whether `operation` is the only one that writes this value to the key.
     fn only_writer(&self, operation: &Operation<'_>, key: &Key, value: &Value) -> bool {
         self.all
             .iter()
@@ -228,7 +229,7 @@ fn steps<'a>(operation: &Operation<'a>) -> &'a [Mop] {
     }
 }
 
-/// What a transaction writes, in order; the elements that it appends are numbers.
+/// Returns a transaction's writes in order. An appended element is returned as an integer value.
 fn writes<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Key, Value)> {
     steps(operation).iter().filter_map(|step| match step {
         Mop::Read { .. } => None,
@@ -237,14 +238,14 @@ fn writes<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Key, Value
     })
 }
 
-/// What a committed transaction read, in order.
+/// Returns a committed transaction's reads in order.
 fn reads<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Key, &'a Seen)> {
     seen(operation)
         .filter(|(_, seen)| **seen != Seen::Done)
         .map(|(step, seen)| (step.key(), seen))
 }
 
-/// The steps of a committed transaction, each with what it gave.
+/// Returns the steps of a committed transaction with their results.
 fn seen<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Mop, &'a Seen)> {
     let seen: &[Seen] = match operation.ret() {
         Some(Ret::Txn(seen)) => seen,
@@ -253,7 +254,7 @@ fn seen<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Mop, &'a See
     steps(operation).iter().zip(seen)
 }
 
-/// Whether what was read shows this value: as the value, or as an element.
+/// Returns whether a read returned `value`, either as its result or as an element of a list.
 fn shows(seen: &Seen, value: &Value) -> bool {
     match (seen, value) {
         (Seen::Value(read), value) => read == value,

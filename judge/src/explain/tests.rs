@@ -1,5 +1,5 @@
-//! A part of a legal history in which nobody requires who was left out is legal too: so a part that is
-//! not legal shows that the whole is not.
+//! Tests the soundness of shrinking: a dependency-closed subhistory of a legal history is legal, so an illegal
+//! subhistory proves that the whole history is illegal.
 
 use super::frontier::frontier;
 use super::traces::Traces;
@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use std::time::{Duration, Instant};
 
-/// Objects of all kinds in one; a history uses one of them.
+/// The state of every kind of object. Each history uses only one kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Thing {
     register: Value,
@@ -41,7 +41,7 @@ impl Thing {
         elements: Vec::new(),
     };
 
-    /// What the operation gives when it takes effect now; `None`: it is refused.
+    /// Applies the operation and returns its result, or `None` if it is rejected.
     fn apply(&mut self, op: &Op, kind: Kind) -> Option<Ret> {
         match op {
             Op::Read { .. } if kind == Kind::Counter => {
@@ -81,7 +81,7 @@ impl Thing {
     }
 }
 
-/// The same as a model.
+/// Wraps the state as a [`Model`] of one kind of object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Judge<const KIND: usize>(Thing);
 
@@ -145,9 +145,10 @@ fn operation(kind: Kind, process: u64, holds: bool, fresh: i64, rng: &mut Pcg64)
         (Kind::Stack, _) => Op::Pop { key },
         (Kind::Lock, _) => {
             let owner = Value::Int(process as i64);
-            match holds {
-                true => Op::Release { key, owner },
-                false => Op::Acquire { key, owner },
+            if holds {
+                Op::Release { key, owner }
+            } else {
+                Op::Acquire { key, owner }
             }
         }
         (Kind::Counter, _) => Op::Add { key, value: small },
@@ -163,11 +164,11 @@ fn operation(kind: Kind, process: u64, holds: bool, fresh: i64, rng: &mut Pcg64)
 struct Client {
     process: u64,
     holds: bool,
-    /// The operation under way, and what it gave once it took effect.
+    /// The pending operation, and its result once it has taken effect.
     open: Option<(Op, Option<Option<Ret>>)>,
 }
 
-/// A history of clients that see one object as it is.
+/// Generates a linearizable history of one object.
 fn legal(kind: Kind, rng: &mut Pcg64) -> History {
     let mut history = History::default();
     let mut thing = Thing::EMPTY;
@@ -202,7 +203,7 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
                 client.open = Some((op, None));
             }
             Some((op, None)) if rng.random_bool(0.1) => {
-                // Unknown, and it never happens.
+                // The outcome is unknown, and the operation never takes effect.
                 event(client.process, Phase::Info(Reason::new("timeout")), &op);
                 client.process = next_process;
                 next_process += 1;
@@ -213,7 +214,7 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
                 client.open = Some((op, Some(given)));
             }
             Some((op, Some(Some(_)))) if rng.random_bool(0.1) => {
-                // Unknown, but it happened.
+                // The outcome is unknown, but the operation took effect.
                 event(client.process, Phase::Info(Reason::new("timeout")), &op);
                 client.process = next_process;
                 next_process += 1;
@@ -327,7 +328,7 @@ fn a_place_tells_states_that_do_not_fit_from_those_that_fit_in_vain() {
         event(0, Phase::Invoke, enqueue(value));
         event(0, Phase::Ok(Ret::Done), enqueue(value));
     }
-    // Both at once, and both get the same.
+    // Two concurrent dequeues return the same element.
     event(1, Phase::Invoke, dequeue());
     event(2, Phase::Invoke, dequeue());
     event(1, one(), dequeue());

@@ -1,50 +1,50 @@
-//! What operations leave for others to meet, and what they meet.
+//! The effects that operations produce and observe. Dependencies between operations are derived from them.
 
 use crate::history::Operation;
 use crate::{Key, Mop, Op, ProcessId, Ret, Seen, Value};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-/// Longer texts, times the different lengths of what lengthens them, are not taken apart.
+/// A string is not split into substrings if its length times the number of distinct suffix lengths exceeds this.
 const TEXT_MAX: usize = 1 << 18;
 static NIL: Value = Value::Nil;
 
-/// Something that one operation leaves and another meets.
+/// An effect that one operation produces and another can observe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Trace<'a> {
-    /// In a register.
+    /// A value was written to a register.
     Value(&'a Key, &'a Value),
-    /// In a queue or stack.
+    /// An item was added to a queue or stack.
     Item(&'a Key, &'a Value),
-    /// Out of a queue or stack.
+    /// An item was removed from a queue or stack.
     Taken(&'a Key, &'a Value),
-    /// Something was taken, nobody knows what.
+    /// An unknown item may have been removed from a queue or stack.
     TakenUnknown(&'a Key),
-    /// In a list, set or log.
+    /// An element was added to a list, set or log.
     Element(&'a Key, i64),
     Removed(&'a Key, i64),
-    /// Part of a text.
+    /// A suffix was appended to a string.
     Piece(&'a Key, &'a str),
-    /// A whole text, which others may lengthen.
+    /// A whole string was written, to which other operations may append.
     Beginning(&'a Key, &'a str),
-    /// In a counter.
+    /// An amount was added to a counter.
     Amount(&'a Key),
-    /// A lock in somebody's hand: an owner's, or a client's where owners are not told apart.
+    /// A lock was acquired by an owner, or by a process if the history does not identify owners.
     Held(&'a Key, &'a Value, Option<ProcessId>),
     Freed(&'a Key, &'a Value, Option<ProcessId>),
 }
 
-/// How many of those who left a trace an operation requires.
+/// Which producers of an effect an operation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Who {
-    /// All who may have left what it met: those that nobody certainly undid before it began.
+    /// Every producer whose effect was not definitely overwritten before the operation began.
     Possible,
-    /// The same, and nobody where nobody may be the one: it was so at first.
+    /// Like `Possible`, but there may be none, because the initial state also explains the observation.
     IfPossible,
-    /// All who may have taken what it leaves.
+    /// Every operation that may have removed the item that this operation adds.
     Takers,
-    /// The last before it.
+    /// The last producer before the operation.
     Last,
-    /// The first after it.
+    /// The first producer after the operation.
     Next,
 }
 
@@ -89,7 +89,7 @@ pub(super) fn leave<'a>(
     }
 }
 
-/// False where there is too much to be told.
+/// Passes each effect that `operation` observes to `into`. Returns false if there are too many to list.
 pub(super) fn meet<'a>(
     operation: &Operation<'a>,
     objects: &Objects<'a>,
@@ -127,7 +127,7 @@ pub(super) fn meet<'a>(
             for item in &shown {
                 into(Trace::Element(key, *item), Who::Possible);
             }
-            // What is not there was never added, or taken out.
+            // A missing element was either never added or removed.
             for gone in objects.removed.get(key).into_iter().flatten() {
                 if !shown.contains(gone) {
                     into(Trace::Removed(key, *gone), Who::IfPossible);
@@ -164,19 +164,19 @@ pub(super) fn meet<'a>(
     is_all
 }
 
-/// Where owners are not told apart, a client gives back what it took.
+/// Returns the process as the lock holder if there is no owner: a process then releases its own lock.
 fn client(owner: &Value, process: ProcessId) -> Option<ProcessId> {
     (*owner == Value::Nil).then_some(process)
 }
 
-/// What the objects of a history are like, as their operations tell.
+/// Properties of a history's objects, inferred from their operations.
 #[derive(Default)]
 pub(super) struct Objects<'a> {
-    /// Keys that are added to and read as one value.
+    /// Keys that are added to and read as a single value.
     counters: HashSet<&'a Key>,
-    /// By key: elements that somebody takes out of a set.
+    /// The elements that some operation removes from each set.
     removed: HashMap<&'a Key, BTreeSet<i64>>,
-    /// By key: how long the texts are that lengthen it.
+    /// The lengths of the suffixes that are appended to each string.
     texts: HashMap<&'a Key, BTreeSet<usize>>,
 }
 
@@ -206,13 +206,13 @@ impl<'a> Objects<'a> {
         objects
     }
 
-    /// Whether an element of a set is taken out now and then: so it may come and go.
+    /// Returns whether some operation removes this element, so that it can appear and disappear.
     pub fn changes(&self, key: &Key, element: i64) -> bool {
         let removed = self.removed.get(key);
         removed.is_some_and(|removed| removed.contains(&element))
     }
 
-    /// What a text that was read may be made of: any of its parts, and what it begins with.
+    /// Reports the effects that may make up a string that was read: its substrings and its prefixes.
     fn meet_text(
         &self,
         key: &'a Key,

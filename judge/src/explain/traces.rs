@@ -1,24 +1,24 @@
-//! Which operations can only be left out together, so that what is left is wrong for a reason of the
-//! whole history.
+//! Dependencies between operations, which keep shrinking from creating new violations.
 //!
-//! Leave out a write and keep a read of it, and the rest is wrong in a new and trivial way: "nobody wrote
-//! 5". So an operation *requires* others. Let an order of all operations be legal, and leave out some of
-//! them so that nobody who stays requires one who goes: then what is left of the order is legal too. A
-//! part that has no legal order therefore shows that the whole has none. The requirements that make it so:
+//! Removing a write while keeping a read of its value creates a trivial violation ("5 was never written") that the
+//! original history lacks. An operation therefore *requires* certain others. The rules below guarantee that if a legal
+//! order is restricted to a set of operations that includes all of their dependencies, the result is still legal. A
+//! subhistory without a legal order thus proves that the whole history has none.
 //!
-//! - a read (and a cas) requires everyone who may have written what it saw: those who began before it
-//!   ended, except who was certainly overwritten before it began. Where all were overwritten it requires
-//!   one of them, so that the reader sees where the value came from, and who overwrote it;
-//! - a read of a list or a set requires who added its elements, and of a set who took others out; one of a
-//!   text, who wrote its pieces; one of a counter, all who added to it before it ended;
-//! - an element of a queue or stack stays with those who may have taken it, up to when it was certainly
-//!   empty, and a lock with who gave it back.
+//! - A read or cas requires every write that it may have observed: those invoked before it completed, except those that
+//!   were definitely overwritten before it began. If all were overwritten, it requires one of them and the overwriting
+//!   operation, so that the explanation shows where the stale value came from.
+//! - A read of a list or set requires the adds of its elements, and for a set also the removals of missing elements. A
+//!   read of a string requires the writes of its parts. A read of a counter requires every add invoked before it
+//!   completed.
+//! - An enqueue or push requires every operation that may have removed its element, up to the point where the object
+//!   was definitely empty. A lock's acquire and release require each other.
 //!
-//! Under a model that is not [traceable](crate::model::Model::TRACEABLE), an operation requires all changes of its object that began
-//! before it ended.
+//! If the model is not [traceable](crate::model::Model::TRACEABLE), an operation requires every update of its object
+//! that was invoked before it completed.
 //!
-//! A history may have millions of operations, and a violation concerns a few: what an operation requires is
-//! looked up when somebody asks.
+//! A history may have millions of operations while a violation involves only a few, so dependencies are computed
+//! lazily.
 
 use super::trace::{Objects, Trace, Who, leave, meet};
 use super::undone::Undone;
@@ -30,42 +30,42 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 
-/// Looks at other operations, in all; then it stays open what is required.
+/// Maximum total number of operations to visit while computing dependencies.
 const WORK_MAX: usize = 30_000_000;
-/// Of those who were all overwritten, so many are looked at, the last ones.
+/// Maximum number of overwritten writes to consider as the source of a stale value. The latest are used.
 const SOURCES_MAX: usize = 16;
 
-/// What the operations of a history require of one another.
+/// The dependencies between the operations of a history.
 pub struct Traces<'o, 'a> {
     operations: &'o [Operation<'a>],
     objects: Objects<'a>,
     undone: Undone<'a>,
     hasher: RandomState,
-    /// Who left a trace and is known to have ended, by trace and invocation.
+    /// The effects of operations with a known outcome, sorted by effect and invocation order.
     ended: Vec<Mark>,
-    /// The same of those with unknown outcome.
+    /// The effects of operations with an unknown outcome, in the same order.
     unknown: Vec<Mark>,
     known: RefCell<HashMap<u32, Rc<Needs>>>,
     work: Cell<usize>,
-    /// Under a model that is not traceable: the object of each operation.
+    /// The object of each operation, if the model is not traceable.
     untraceable: Option<Vec<Option<Key>>>,
 }
 
-/// One who left a trace.
+/// An effect and the operation that produced it.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
-    /// The trace by its hash: if two were taken for one, an operation would only require more.
+    /// The hash of the effect. A collision is harmless: it only adds dependencies.
     trace: u64,
     at: u32,
-    /// When the last had ended of those who left it up to here.
+    /// The latest completion among the producers of this effect, up to and including this one.
     all_ended: u32,
 }
 
-/// Whom an operation requires.
+/// The dependencies of one operation.
 #[derive(Debug, Default)]
 struct Needs {
     all: Vec<u32>,
-    /// Of each group at least one.
+    /// Groups of operations, of which at least one member each is required.
     one: Vec<Vec<u32>>,
 }
 
@@ -75,9 +75,10 @@ impl<'o, 'a> Traces<'o, 'a> {
         let hasher = RandomState::new();
         let (mut ended, mut unknown) = (Vec::new(), Vec::new());
         for (at, operation) in operations.iter().enumerate() {
-            let marks = match operation.is_unknown() {
-                true => &mut unknown,
-                false => &mut ended,
+            let marks = if operation.is_unknown() {
+                &mut unknown
+            } else {
+                &mut ended
             };
             leave(operation, &objects, &mut |trace| {
                 marks.push(Mark {
@@ -112,11 +113,12 @@ impl<'o, 'a> Traces<'o, 'a> {
         }
     }
 
-    /// Of the operations on one object of a model.
+    /// Creates the dependencies for the operations on one object of model `M`.
     pub fn under<M: Model>(operations: &'o [Operation<'a>]) -> Self {
-        match M::TRACEABLE {
-            true => Self::of(operations),
-            false => Self::untraceable(operations, |_| None),
+        if M::TRACEABLE {
+            Self::of(operations)
+        } else {
+            Self::untraceable(operations, |_| None)
         }
     }
 
@@ -131,7 +133,8 @@ impl<'o, 'a> Traces<'o, 'a> {
         }
     }
 
-    /// The changes that may come before an operation, back to one that succeeded: that one requires the earlier ones.
+    /// Returns the updates that may precede an operation, back to the last successful one. That one requires the
+    /// earlier ones in turn.
     fn changes_before(&self, at: usize, objects: &[Option<Key>]) -> Vec<u32> {
         let all = self.operations;
         if !all[at].is_ok() {
@@ -154,17 +157,17 @@ impl<'o, 'a> Traces<'o, 'a> {
             .collect()
     }
 
-    /// Whether too much was required to be looked up: then parts may be wrong for reasons of their own.
+    /// Returns whether the work limit was reached. If so, a subhistory may contain violations that the original lacks.
     pub fn gave_up(&self) -> bool {
         self.work.get() == 0
     }
 
-    /// How many operations can still be looked at.
+    /// Returns the number of operations that can still be visited.
     pub fn left(&self) -> usize {
         self.work.get()
     }
 
-    /// Takes out of `kept` whoever requires somebody who is not in it, again and again.
+    /// Removes from `kept` every operation with a missing dependency, until none is left.
     pub fn close(&self, kept: &mut [bool]) {
         let members: Vec<u32> = (0..kept.len() as u32)
             .filter(|at| kept[*at as usize])
@@ -177,8 +180,8 @@ impl<'o, 'a> Traces<'o, 'a> {
         }
     }
 
-    /// The members with whom they require, and whom these require, in order. `None` if these are more than
-    /// `most`, or too much to be looked up.
+    /// Returns `members` and their transitive dependencies, sorted. Returns `None` if there are more than `max_len`, or
+    /// if the work limit is reached.
     pub fn open(&self, members: &[u32], most: usize) -> Option<Vec<u32>> {
         let mut kept: HashSet<u32> = members.iter().copied().collect();
         let mut todo = members.to_vec();
@@ -199,7 +202,8 @@ impl<'o, 'a> Traces<'o, 'a> {
         Some(opened)
     }
 
-    /// What the members, given in order, require of one another. Who requires others can't stay.
+    /// Returns the dependencies among `members`, which must be sorted. A member that requires a non-member can never be
+    /// kept.
     pub fn within(&self, members: &[u32]) -> Requirements {
         let place = |other: &u32| members.binary_search(other).ok().map(|at| at as u32);
         let needs = members.iter().map(|at| {
@@ -243,7 +247,7 @@ impl<'o, 'a> Traces<'o, 'a> {
         let hash = self.hasher.hash_one(trace);
         let [ended, unknown] = [&self.ended, &self.unknown].map(|marks| of_trace(marks, hash));
         if ended.is_empty() && unknown.is_empty() {
-            // What nobody left requires nobody.
+            // An effect without a producer adds no dependency.
             return;
         }
         let left = Left {
@@ -294,10 +298,10 @@ fn of_trace(marks: &[Mark], trace: u64) -> &[Mark] {
     &marks[..marks.partition_point(|mark| mark.trace == trace)]
 }
 
-/// Who left one trace, as another operation asks for them.
+/// The producers of one effect, as seen by an operation that observes it.
 struct Left<'t, 'o, 'a> {
     traces: &'t Traces<'o, 'a>,
-    /// Who asks, and is none of them.
+    /// The observing operation, which is excluded from the results.
     at: u32,
     ended: &'t [Mark],
     unknown: &'t [Mark],
@@ -312,12 +316,12 @@ impl<'a> Left<'_, '_, 'a> {
         mark.at != self.at && self.operation(mark).failure().is_none()
     }
 
-    /// Those that began before a position.
+    /// Returns the marks of the operations invoked before position `before`.
     fn begun<'m>(&self, marks: &'m [Mark], before: usize) -> &'m [Mark] {
         &marks[..marks.partition_point(|mark| self.operation(mark).invoked_at < before)]
     }
 
-    /// Who may have taken effect after position `from` and before `to`.
+    /// Returns the producers that may have taken effect between positions `from` and `to`.
     fn between(&self, from: usize, to: usize) -> Vec<u32> {
         let mut found: Vec<u32> = Vec::new();
         let ended = self.begun(self.ended, to).iter().rev();
@@ -333,7 +337,8 @@ impl<'a> Left<'_, '_, 'a> {
         found
     }
 
-    /// The last of all that began before a position, in order; those that failed where there are no others.
+    /// Returns the last producers invoked before position `before`, in order. Failed operations are returned only if
+    /// there are no others.
     fn latest(&self, before: usize) -> Vec<u32> {
         let (mut found, mut failed) = (Vec::new(), Vec::new());
         for mark in self.begun(self.ended, before).iter().rev() {
@@ -374,13 +379,13 @@ impl<'a> Left<'_, '_, 'a> {
     }
 }
 
-/// What the operations of a part of a history require of one another, by their places in it; `None`:
-/// something outside.
+/// The dependencies within a subhistory, by position in it. `None` marks an operation that requires one outside the
+/// subhistory.
 #[derive(Debug)]
 pub struct Requirements(Vec<Option<Needs>>);
 
 impl Requirements {
-    /// Takes out of `kept` whoever requires somebody who is not in it, again and again.
+    /// Removes from `kept` every operation with a missing dependency, until none is left.
     pub fn close(&self, kept: &mut [bool]) {
         let mut changed = true;
         while std::mem::take(&mut changed) {
@@ -393,7 +398,7 @@ impl Requirements {
         }
     }
 
-    /// How many others one requires.
+    /// Returns the number of dependencies of an operation.
     pub fn count(&self, at: usize) -> usize {
         self.0[at]
             .as_ref()
@@ -407,12 +412,12 @@ impl Requirements {
         })
     }
 
-    /// Adds to `some` whom they require, as long as nobody is there but those in `kept`.
+    /// Adds to `some` the transitive dependencies of its members, assuming that only the operations in `kept` exist.
     pub fn open(&self, some: &mut [bool], kept: &[bool]) {
         let mut todo: Vec<usize> = (0..some.len()).filter(|at| some[*at]).collect();
         while let Some(at) = todo.pop() {
             let Some(needs) = &self.0[at] else { continue };
-            // Of several that would do, none is required for certain.
+            // If several members of a group are available, no particular one is required.
             let only = |group: &Vec<u32>| {
                 let mut there = group.iter().filter(|other| kept[**other as usize]);
                 there.next().copied().filter(|_| there.next().is_none())
@@ -432,7 +437,7 @@ mod tests {
     use super::*;
     use crate::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 
-    /// Operations one after the other; those with a phase `info` stay open.
+    /// Builds a history of sequential operations. Those that complete with `info` stay pending.
     fn history(operations: &[(u64, Op, Phase)]) -> History {
         let mut history = History::default();
         for (process, op, phase) in operations {
@@ -450,7 +455,7 @@ mod tests {
         history
     }
 
-    /// Who stays when one goes.
+    /// Returns the operations that remain after removing `gone` and its dependents.
     fn without(history: &History, gone: usize) -> Vec<usize> {
         let operations = history.operations().unwrap();
         let mut kept = vec![true; operations.len()];
@@ -495,7 +500,7 @@ mod tests {
 
     #[test]
     fn of_equal_writes_a_read_keeps_every_one_that_it_may_have_seen() {
-        // The first is overwritten when the last reads begin; the one of unknown outcome never is.
+        // The first write is overwritten before the read begins. The write with an unknown outcome never is.
         let history = history(&[
             (0, write(1), DONE),
             (1, write(1), unknown()),

@@ -1,18 +1,19 @@
-//! When it was certainly gone what an object had held: overwritten, taken out, or the object was empty.
+//! Tracks when an object's earlier contents were definitely gone: overwritten, removed, or observed to be empty.
 
 use super::trace::{Objects, Trace};
 use crate::history::Operation;
 use crate::{Key, Mop, Op, Ret, Value};
 use std::collections::HashMap;
 
-/// For each object the operations after which nothing from before them is left.
+/// For each object, the operations after which none of its earlier contents remain.
 pub(super) struct Undone<'a> {
     objects: HashMap<&'a Key, Moments>,
-    /// Of sets each element is an object that is there or not, if somebody takes it out now and then.
+    /// Each set element that is ever removed is tracked as an object of its own.
     elements: HashMap<(&'a Key, i64), Moments>,
 }
 
-/// Operations by their ends: each end with the latest beginning of those up to it. All certainly happened.
+/// Successful operations sorted by completion. Each entry is a completion position and the latest invocation position
+/// among the entries up to it.
 type Moments = Vec<(usize, usize)>;
 
 impl<'a> Undone<'a> {
@@ -78,14 +79,14 @@ impl<'a> Undone<'a> {
         moments.map_or(&[], Vec::as_slice)
     }
 
-    /// The beginning of an operation: who had ended before it has left nothing that `operation` could meet.
+    /// Returns a position such that `operation` cannot observe the effect of any operation that completed before it.
     pub fn last_before(&self, operation: &Operation<'_>, trace: &Trace<'a>) -> Option<usize> {
         let moments = self.moments(trace);
         let before = moments.partition_point(|(end, _)| *end < operation.invoked_at);
         Some(moments[before.checked_sub(1)?].1)
     }
 
-    /// Who begins after this position can meet nothing that the operation has left.
+    /// Returns a position such that no operation invoked after it can observe the effect of `operation`.
     pub fn next_after(&self, operation: &Operation<'_>, trace: &Trace<'a>) -> usize {
         let end = operation.succeeded_at();
         let moments = self.moments(trace);

@@ -1,68 +1,68 @@
-//! Checks witnesses again, by means that share nothing with the searches that found them.
+//! Verifies linearizability results with code that is independent of the searches that produced them.
 //!
-//! - That a history **is** linearizable is shown by an order of its operations: [`linearization`] holds
-//!   it against real time and steps the model through it.
-//! - That a few operations are **not** is shown by trying: [`refute`] tries every order of every choice
-//!   of up to [`ORDERS_MAX`] operations as the definition says; of more, by the search of Wing and
-//!   Gong (1993) in its plain form, remembering the operations done and the state in full.
+//! - A linearizable history is proved by an order of its operations. [`linearization`] checks that the order respects
+//!   real time and replays it on the model.
+//! - A counterexample is proved by exhaustive search. For up to [`ORDERS_MAX`] operations, [`refute`] tries every order
+//!   of every subset, following the definition. For more, it uses the unoptimized algorithm of Wing and Gong (1993) and
+//!   memoizes the complete set of linearized operations and the complete state.
 //!
-//! Nothing here looks ahead, drops an operation, or knows of footprints.
+//! This module uses no look-ahead, no pruning of operations and no footprints.
 
 use crate::history::Operation;
 use crate::model::Model;
 use std::collections::HashSet;
 use std::time::Instant;
 
-/// So many operations are judged by all their orders: nine have fewer than a million.
+/// Maximum number of operations for which every order is tried. Nine have fewer than a million orders.
 pub const ORDERS_MAX: usize = 9;
-/// More operations are not searched a second time.
+/// Maximum number of operations for the independent search.
 const SEARCHED_MAX: usize = 4096;
-/// Bytes of the states that a second search may remember.
+/// Maximum number of bytes of state that the independent search may store.
 const STATES_MAX: usize = 32 << 20;
-/// How often the clock is read.
+/// Number of steps between deadline checks.
 const CLOCK_EVERY: u64 = 256;
 
-/// Why an order of operations is no linearization.
+/// The reason why an order of operations is not a linearization.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    #[error("place {0} names no operation of the history")]
+    #[error("position {0} refers to no operation in the history")]
     Unknown(usize),
-    #[error("the operation of index {0} stands there twice")]
+    #[error("the operation at index {0} appears twice")]
     Twice(u64),
-    #[error("the operation of index {0} failed, so it did not happen")]
+    #[error("the operation at index {0} failed, so it cannot have taken effect")]
     Failed(u64),
-    #[error("the operation of index {0} succeeded and is missing")]
+    #[error("the operation at index {0} succeeded but is missing from the order")]
     Missing(u64),
     #[error(
-        "the operation of index {first} stands before that of {second}, which had ended before it began"
+        "the operation at index {first} is ordered before the one at index {second}, which completed before it began"
     )]
     AgainstTime { first: u64, second: u64 },
-    #[error("the operation of index {index} is impossible there, in state {state}")]
+    #[error("the operation at index {index} is impossible in state {state}")]
     Impossible { index: u64, state: String },
 }
 
-/// What trying all orders came to.
+/// The result of an exhaustive search for a legal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refutation {
-    /// There is none that is legal; the text says how that is known.
+    /// No legal order exists. The text describes the proof.
     Proven(String),
     /// A legal order, as positions in the operations.
     Found(Vec<usize>),
-    /// Undecided, with the reason.
+    /// The search was inconclusive for the given reason.
     Open(String),
 }
 
-/// Bounds of a search.
+/// Resource limits for a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub deadline: Instant,
-    /// Configurations to remember.
+    /// Maximum number of configurations to store.
     pub configurations: usize,
 }
 
-/// Whether the operations of one object, in this order, are a linearization: each that succeeded is
-/// there, none that failed, none before one that had ended when it began, and the object can do them
-/// one after the other. The state after the last.
+/// Checks that `order` is a linearization of one object's operations, and returns the final state.
+///
+/// The order must contain every successful operation and no failed one, respect real time, and be legal for the model.
 pub fn linearization<M: Model>(
     initial: &M,
     operations: &[Operation<'_>],
@@ -70,10 +70,10 @@ pub fn linearization<M: Model>(
 ) -> Result<M, Flaw> {
     let order = order.iter().copied();
     let held = linearization_while(initial, operations, order, || true)?;
-    Ok(held.expect("nothing ends it early"))
+    Ok(held.expect("the check is never cancelled"))
 }
 
-/// As [`linearization`], as long as `goes_on`, which is asked now and then. `None`: it did not.
+/// Like [`linearization`], but calls `should_continue` periodically and returns `Ok(None)` once it returns false.
 pub fn linearization_while<M: Model>(
     initial: &M,
     operations: &[Operation<'_>],
@@ -82,7 +82,7 @@ pub fn linearization_while<M: Model>(
 ) -> Result<Option<M>, Flaw> {
     let mut there = vec![false; operations.len()];
     let mut state = initial.clone();
-    // Of those that came so far, the one that began last.
+    // The operation that was invoked last, among those visited so far.
     let mut latest: Option<&Operation<'_>> = None;
     for (place, at) in order.enumerate() {
         if (place + 1).is_multiple_of(CLOCK_EVERY as usize) && !goes_on() {
@@ -120,7 +120,7 @@ pub fn linearization_while<M: Model>(
     }
 }
 
-/// Shows that the operations of one object have no linearization, or finds one.
+/// Proves that the operations of one object have no linearization, or finds one.
 pub fn refute<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -> Refutation {
     if operations.len() <= ORDERS_MAX {
         let mut orders = AllOrders {
@@ -129,18 +129,19 @@ pub fn refute<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limit
             order: Vec::new(),
             there: [false; ORDERS_MAX],
         };
-        return match orders.any_is_legal(initial) {
-            true => Refutation::Found(orders.order),
-            false => Refutation::Proven(format!(
+        return if orders.any_is_legal(initial) {
+            Refutation::Found(orders.order)
+        } else {
+            Refutation::Proven(format!(
                 "every order of the {} operations was tried, with and without those of unknown outcome: none is legal",
                 operations.len()
-            )),
+            ))
         };
     }
     search(initial, operations, limits)
 }
 
-/// The definition, tried out. Orders that begin alike share their beginning.
+/// Brute-force enumeration of all orders. Orders with a common prefix share the work for it.
 struct AllOrders<'o, 'a, M> {
     initial: &'o M,
     operations: &'o [Operation<'a>],
@@ -149,7 +150,7 @@ struct AllOrders<'o, 'a, M> {
 }
 
 impl<M: Model> AllOrders<'_, '_, M> {
-    /// Calls itself at most [`ORDERS_MAX`] deep.
+    /// Returns whether the current order can be extended to a linearization. Recurses at most [`ORDERS_MAX`] deep.
     fn any_is_legal(&mut self, state: &M) -> bool {
         if linearization(self.initial, self.operations, &self.order).is_ok() {
             return true;
@@ -173,22 +174,22 @@ impl<M: Model> AllOrders<'_, '_, M> {
     }
 }
 
-/// Which operations have taken effect.
+/// A bit set of the operations that have been linearized.
 type Done = Box<[u64]>;
 
 struct Frame<M> {
     done: Done,
     state: M,
-    /// The operation that led here; none at the root.
+    /// The operation that led to this frame, or `None` at the root.
     by: Option<usize>,
     next: usize,
 }
 
-/// The plain search: any operation that nothing undone precedes may be next.
+/// Depth-first search in which an operation may be next if all of its real-time predecessors are linearized.
 fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -> Refutation {
     if operations.len() > SEARCHED_MAX {
         return Refutation::Open(format!(
-            "{} operations are too many for a second search",
+            "{} operations are too many for an independent search",
             operations.len()
         ));
     }
@@ -204,7 +205,7 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
     let (mut steps, mut bytes) = (0u64, 0);
     while let Some(frame) = path.last_mut() {
         let undone = |at: &usize| operations[*at].is_ok() && !has(&frame.done, *at);
-        // The first completion that is still to come: who began later must wait.
+        // Operations invoked after the earliest outstanding completion cannot be next.
         let first_end = (0..operations.len())
             .filter(undone)
             .filter_map(|at| operations[at].completed_at)
@@ -225,7 +226,7 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
         frame.next = at + 1;
         steps += 1;
         if steps.is_multiple_of(CLOCK_EVERY) && Instant::now() > limits.deadline {
-            return Refutation::Open("time for a second search ran out".to_owned());
+            return Refutation::Open("the independent search timed out".to_owned());
         }
         let Some(state) = frame.state.step(operations[at].op(), operations[at].ret()) else {
             continue;
@@ -235,11 +236,11 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
         if !tried.insert((done.clone(), state.clone())) {
             continue;
         }
-        // Once among those tried, and once on the path.
+        // The configuration is stored twice: in `tried` and in `path`.
         bytes += 2 * (state.memory() + size_of_val(&*done));
         if tried.len() > limits.configurations || bytes > STATES_MAX {
             return Refutation::Open(format!(
-                "a second search was given up after {} configurations",
+                "the independent search reached its memory limit after {} configurations",
                 tried.len()
             ));
         }
@@ -251,7 +252,7 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
         });
     }
     Refutation::Proven(format!(
-        "a second search, without looking ahead, went through all {} configurations of the {} operations: none leads to the end",
+        "an independent search without look-ahead explored all {} configurations of the {} operations and found no legal order",
         tried.len(),
         operations.len()
     ))

@@ -1,13 +1,13 @@
-//! Operations in words: whole for sentences, short for the labels of pictures.
+//! Formats operations as text: in full for sentences, and abbreviated for diagram labels.
 
 use crate::history::Operation;
 use crate::kafka::request::{Request, is_request};
 use crate::{Event, Mop, Op, Ret, Seen, Value};
 
-/// Elements of a list that are told; of a longer one, the last ones.
+/// Maximum number of list elements to print. A longer list is abbreviated to its last elements.
 const ITEMS_MAX: usize = 8;
 
-/// An operation as part of a sentence: who, what, when, and where in the file.
+/// Describes an operation for use in a sentence: its process, action, time span and history index.
 pub fn told(operation: &Operation<'_>) -> String {
     let invocation = operation.invocation;
     let (outcome, event) = match operation.completion {
@@ -32,7 +32,7 @@ pub fn told(operation: &Operation<'_>) -> String {
     )
 }
 
-/// What was done, or asked for: `read 3`, `changed 1 to 2 by cas`.
+/// Describes an operation in the past tense, such as `read 3` or `changed 1 to 2 by cas`.
 pub fn did(operation: &Operation<'_>) -> String {
     match (operation.op(), operation.ret()) {
         (Op::Read { .. }, Some(Ret::Value(value))) => format!("read {value}"),
@@ -79,7 +79,7 @@ pub fn did(operation: &Operation<'_>) -> String {
     }
 }
 
-/// The same, short, in the imperative: `read 3`, `cas 1→2`.
+/// Returns a short label for an operation, such as `read 3` or `cas 1→2`.
 pub fn label(operation: &Operation<'_>) -> String {
     if let Some(request) = Request::from_op(operation.op()) {
         return request.to_string();
@@ -94,9 +94,12 @@ pub fn label(operation: &Operation<'_>) -> String {
         Some(Ret::Map(entries)) => balances(entries),
         Some(Ret::Done | Ret::Txn(_)) | None => String::new(),
     };
-    let asks = |name: &str| match operation.is_ok() {
-        true => format!("{name} {seen}"),
-        false => format!("{name} ?"),
+    let asks = |name: &str| {
+        if operation.is_ok() {
+            format!("{name} {seen}")
+        } else {
+            format!("{name} ?")
+        }
     };
     match operation.op() {
         Op::Write { value, .. } => format!("write {value}"),
@@ -126,7 +129,7 @@ pub fn label(operation: &Operation<'_>) -> String {
     }
 }
 
-/// The steps of a transaction with what they saw: `r(x, [1]) append(y, 2)`.
+/// Formats the steps of a transaction with their results: `r(x, [1]) append(y, 2)`.
 pub fn steps(ops: &[Mop], ret: Option<&Ret>) -> String {
     let seen: &[Seen] = match ret {
         Some(Ret::Txn(seen)) => seen,
@@ -153,7 +156,7 @@ pub fn list(items: &[i64]) -> String {
     format!("[{}]", texts.join(" "))
 }
 
-/// `[7 at 0, 9 at 1]`; of many records, the first and the last.
+/// Formats records as `[7 at 0, 9 at 1]`. A long list is abbreviated to its first and last record.
 fn records(polled: &[(crate::Key, Value)]) -> String {
     let told = |(offset, value): &(crate::Key, Value)| format!("{value} at {offset}");
     match polled {
@@ -180,7 +183,7 @@ fn balances(entries: &[(crate::Key, Value)]) -> String {
         })
         .sum();
     match amounts {
-        Some(sum) if entries.len() > 1 => format!("{}, together {sum}", texts.join(" ")),
+        Some(sum) if entries.len() > 1 => format!("{}, total {sum}", texts.join(" ")),
         _ => texts.join(" "),
     }
 }
@@ -196,7 +199,7 @@ pub fn ms(event: &Event) -> f64 {
     event.time as f64 / 1e6
 }
 
-/// A moment with the precision that its size calls for.
+/// Formats a timestamp in a unit that suits its magnitude.
 pub fn moment(nanoseconds: u64) -> String {
     let ms = nanoseconds as f64 / 1e6;
     match ms {
@@ -206,8 +209,8 @@ pub fn moment(nanoseconds: u64) -> String {
     }
 }
 
-/// What a derived `Debug` says, without the names of types and of wrappers: `FifoQueue { values: [Int(1),
-/// Int(2)] }` is `[1 2]`, `Mutex { holder: Some(Int(3)) }` is `holder 3`.
+/// Strips type names and wrappers from derived `Debug` output. For example, `FifoQueue { values: [Int(1), Int(2)] }`
+/// becomes `[1 2]`, and `Mutex { holder: Some(Int(3)) }` becomes `holder 3`.
 pub fn plain(debug: &str) -> String {
     let mut text = debug.to_owned();
     for wrapper in ["Int(", "Text(", "Some("] {
@@ -221,17 +224,17 @@ pub fn plain(debug: &str) -> String {
         .and_then(|(_, fields)| fields.strip_suffix(" }"))
         .filter(|fields| !fields.contains('{'));
     match fields.map(|fields| fields.split_once(": ")) {
-        // A list needs no name.
+        // Omit the field name of a single list.
         Some(Some((_, list))) if list.starts_with('[') && !list.contains(": ") => list.to_owned(),
         Some(_) => fields.unwrap_or(&text).replace(": ", " "),
         None => text,
     }
 }
 
-/// Without a wrapper and its closing parenthesis, wherever it stands at the beginning of a word.
+/// Removes each occurrence of `wrapper` at the start of a word, together with its closing parenthesis.
 fn unwrapped(text: &str, wrapper: &str) -> String {
     let mut kept = String::with_capacity(text.len());
-    // For each open parenthesis whether it stays.
+    // Whether each currently open parenthesis is kept.
     let mut open: Vec<bool> = Vec::new();
     let mut in_word = false;
     let mut rest = text;

@@ -1,9 +1,8 @@
-//! What the checkers that need no search have in common: they go through the operations once, note what
-//! contradicts their property, and say it.
+//! Shared infrastructure for checkers that scan the operations once instead of searching.
 //!
-//! [`examine`] runs one of them under the limits of its budget, [`Findings`] keeps what it found until it
-//! becomes a [`Verdict`], `moments` gives the real-time order, `registers` tells what an operation read
-//! and wrote, `precedence` whether things can be put in an order.
+//! [`examine`] runs such a checker within its budget, and [`Findings`] collects the violations and turns them into a
+//! [`Verdict`]. `moments` provides the real-time order of events, `registers` extracts an operation's reads and writes,
+//! and `precedence` detects cycles in ordering constraints.
 
 mod moments;
 mod precedence;
@@ -18,11 +17,11 @@ use crate::meter::{Exhausted, Meter};
 use crate::verdict::{Budget, Verdict};
 use serde_json::Value as Json;
 
-/// What a checker holds for each operation, in bytes, by a generous estimate: the pairing of its events, and an
-/// entry in a map or two.
+/// A generous estimate of the bytes that a checker allocates per operation: the paired events plus one or two map
+/// entries.
 const HELD_PER_OPERATION: usize = 256;
 
-/// Violations by kind. Of each kind the count and the worst case are kept.
+/// Violations grouped by kind. Only the count and the worst example of each kind are kept.
 #[derive(Debug)]
 pub(crate) struct Findings {
     kinds: Vec<Violations>,
@@ -36,7 +35,7 @@ struct Violations {
     worst: Option<(u128, Case)>,
 }
 
-/// One violation in words, and the invocation indices of the operations that the words name.
+/// The description of one violation, and the invocation indices of the operations that it mentions.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub text: String,
@@ -44,8 +43,8 @@ pub(crate) struct Case {
 }
 
 impl Findings {
-    /// The kinds of violation that a checker knows, worst first: the name of the figure that counts
-    /// them, and what many of them are called.
+    /// Declares the kinds of violation, most severe first. Each has the key of its count in the verdict's details, and
+    /// the phrase that follows the count when there are several.
     pub fn of(kinds: &[(&'static str, &'static str)]) -> Self {
         let kinds = kinds.iter().map(|&(figure, many)| Violations {
             figure,
@@ -58,18 +57,18 @@ impl Findings {
         }
     }
 
-    /// Notes a violation; of those of one kind the first is told.
+    /// Records a violation. The first one of each kind is reported.
     pub fn add(&mut self, figure: &'static str, case: impl FnOnce() -> Case) {
         self.add_weighed(figure, 0, case);
     }
 
-    /// Notes a violation; of those of one kind the first of the greatest weight is told.
+    /// Records a violation. The first one with the greatest weight is reported for each kind.
     pub fn add_weighed(&mut self, figure: &'static str, weight: u128, case: impl FnOnce() -> Case) {
         let kind = self
             .kinds
             .iter_mut()
             .find(|kind| kind.figure == figure)
-            .expect("a checker declares the kinds that it finds");
+            .expect("the checker declared this kind of violation");
         kind.count += 1;
         if kind.worst.as_ref().is_none_or(|(worst, _)| weight > *worst) {
             kind.worst = Some((weight, case()));
@@ -80,7 +79,8 @@ impl Findings {
         self.kinds.iter().all(|kind| kind.count == 0)
     }
 
-    /// Invalid with the worst kind as the reason, or what `otherwise` says; in any case with all counts.
+    /// Returns an invalid verdict for the most severe kind found, or `otherwise()` if there are no violations. The
+    /// verdict includes the count of every kind.
     pub fn verdict(self, otherwise: impl FnOnce() -> Verdict) -> Verdict {
         let violations: Vec<String> = self.kinds.iter().filter_map(Violations::sentence).collect();
         let worst = self.kinds.iter().find_map(|kind| kind.worst.as_ref());
@@ -119,7 +119,7 @@ impl Case {
     }
 }
 
-/// Runs a checker: what stops it early becomes `unknown`.
+/// Runs a checker. The verdict is `unknown` if the history is malformed or the budget is exhausted.
 pub(crate) fn examine(
     history: &History,
     budget: Budget,
@@ -128,7 +128,7 @@ pub(crate) fn examine(
     let mut meter = Meter::new(budget);
     let verdict = match history.operations() {
         Ok(operations) => meter
-            .stage("going through the operations")
+            .stage("scanning the operations")
             .and_then(|()| meter.room::<[u8; HELD_PER_OPERATION]>(operations.len()))
             .and_then(|()| judge(&operations, &mut meter))
             .unwrap_or_else(|exhausted| Verdict::unknown(exhausted.to_string())),
@@ -137,7 +137,7 @@ pub(crate) fn examine(
     verdict.with("check_ms", meter.elapsed().as_millis() as u64)
 }
 
-/// Who asked for an operation, and when: `process 3 at 12.0 ms (index 7)`.
+/// Identifies an operation by its invocation: `process 3 at 12.0 ms (index 7)`.
 pub(crate) fn who(operation: &Operation<'_>) -> String {
     let event = operation.invocation;
     format!(
@@ -148,12 +148,12 @@ pub(crate) fn who(operation: &Operation<'_>) -> String {
     )
 }
 
-/// Nanoseconds as milliseconds.
+/// Converts nanoseconds to milliseconds.
 pub(crate) fn ms(nanoseconds: u64) -> f64 {
     nanoseconds as f64 / 1e6
 }
 
-/// The values at some quantiles of `latencies_ms`, which get sorted, as a map by quantile.
+/// Sorts `latencies_ms` and returns its minimum, p50, p95, p99 and maximum as a JSON object.
 pub(crate) fn quantiles(latencies_ms: &mut [f64]) -> Json {
     latencies_ms.sort_by(f64::total_cmp);
     let Some(last) = latencies_ms.len().checked_sub(1) else {
@@ -214,7 +214,7 @@ mod tests {
         assert_eq!(verdict.valid, Validity::Unknown);
         assert_eq!(
             verdict.reason,
-            "time ran out after 0.0 s while going through the operations"
+            "time ran out after 0.0 s while scanning the operations"
         );
     }
 

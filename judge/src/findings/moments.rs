@@ -2,16 +2,15 @@
 
 use crate::history::Operation;
 
-/// A moment in the life of an operation, which is given by its place among the operations.
+/// The invocation or successful completion of an operation, which is identified by its position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Moment {
     Invoked(usize),
-    /// It certainly happened. Failures and unknown outcomes are no moments.
+    /// The operation succeeded. Failures and unknown outcomes are not represented.
     Done(usize),
 }
 
-/// The invocations of all operations and the completions of those that succeeded, in the order in which
-/// they were recorded.
+/// Returns all invocations and all successful completions, in history order.
 pub(crate) fn moments(operations: &[Operation<'_>]) -> Vec<Moment> {
     let mut done = completions(operations).into_iter().peekable();
     let mut moments = Vec::with_capacity(operations.len() + done.len());
@@ -25,7 +24,7 @@ pub(crate) fn moments(operations: &[Operation<'_>]) -> Vec<Moment> {
     moments
 }
 
-/// Where in the history operations succeeded, in that order, and their places among the operations.
+/// Returns the event position and the operation position of each successful completion, in history order.
 pub(crate) fn completions(operations: &[Operation<'_>]) -> Vec<(usize, usize)> {
     let done = operations.iter().enumerate();
     let done = done.filter_map(|(at, operation)| Some((operation.succeeded_at()?, at)));

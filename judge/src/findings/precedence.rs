@@ -1,10 +1,10 @@
-//! What must come before what, and whether all of it can be.
+//! A graph of ordering constraints, with cycle detection.
 
 use crate::graph::{Rows, in_order, short_circle};
 use crate::meter::{Exhausted, Meter};
 
-/// Nodes are what has to be put in order, and junctions: where many come before many others, each of the
-/// first leads to a junction and the junction to each of the others.
+/// A precedence graph. Besides the items to order, it can have auxiliary nodes: "all of A precede all of B" then takes
+/// |A| + |B| edges through one such node.
 #[derive(Debug, Default)]
 pub(crate) struct Precedence {
     nodes: u32,
@@ -21,10 +21,9 @@ impl Precedence {
         self.edges.push((first, second));
     }
 
-    /// Nodes of which each must come before the next and the last before the first; it begins with the one that
-    /// was made first. None: all can be put in one order.
+    /// Returns a cycle, starting at its lowest-numbered node, or `None` if the graph is acyclic.
     pub fn circle(&self, meter: &mut Meter) -> Result<Option<Vec<u32>>, Exhausted> {
-        meter.stage("putting operations in order")?;
+        meter.stage("ordering the operations")?;
         meter.room::<u32>(2 * self.edges.len() + 8 * self.nodes as usize)?;
         let edges = self.edges.iter().map(|(from, to)| (*from, (*to, ())));
         let graph = Rows::of(self.nodes as usize, edges);
@@ -65,7 +64,7 @@ mod tests {
             let edges = (0..nodes).map(|_| (node(), node()));
             let edges: Vec<(u32, u32)> = edges.filter(|(from, to)| from != to).collect();
             let Some(circle) = circle(nodes, &edges) else {
-                // Every node can be put behind all that must come before it.
+                // Without a cycle, the longest-path ranks converge.
                 let mut ranks = vec![0; nodes as usize];
                 for _ in 0..=nodes {
                     for (from, to) in &edges {

@@ -1,11 +1,11 @@
-//! What an operation read from registers and wrote to them, whether alone or in a transaction.
+//! Extracts the register reads and writes of an operation or transaction.
 
 use super::{Case, Findings, who};
 use crate::history::{Operation, Seen};
 use crate::{Key, Mop, Op, Ret, Value};
 
-/// Registers that a successful operation saw, with what they held before it wrote itself. A cas that
-/// succeeded saw what it replaced.
+/// Returns the external reads of a successful operation: the value of each register before the operation's own writes.
+/// A successful cas counts as a read of the value that it replaced.
 pub(crate) fn observed<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, &'a Value)> {
     match (operation.op(), operation.ret()) {
         (Op::Read { key }, Some(Ret::Value(value))) => vec![(key, value)],
@@ -32,13 +32,13 @@ pub(crate) fn observed<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, &'a Value
     }
 }
 
-/// Returns whether [`observed`] and [`written`] tell all of an operation. It must only read and set registers, and the reads that
-/// `observed` omits must return what the transaction itself last read or wrote.
+/// Returns whether [`observed`] and [`written`] describe an operation completely. It must only read and write
+/// registers, and the reads that `observed` omits must return what the transaction itself last read or wrote.
 #[inline]
 pub(crate) fn is_fully_observed(op: &Op, ret: Option<&Ret>) -> bool {
     match op {
         Op::Read { .. } | Op::Write { .. } | Op::Cas { .. } | Op::Delete { .. } => true,
-        // An empty map does not say which registers were read.
+        // An empty key list does not identify the registers that were read.
         Op::ReadAll { keys } => !keys.is_empty(),
         Op::Txn { ops } => {
             let seen: &[Seen] = match ret {
@@ -67,7 +67,7 @@ fn is_internally_consistent(ops: &[Mop], seen: &[Seen]) -> bool {
     })
 }
 
-/// Reports a read of a register that is written once, if `writer` did not write the value.
+/// Reports a read of a write-once register if `writer` did not write the value.
 pub(crate) fn check_written(
     read: &Operation<'_>,
     (key, value): (&Key, &Value),
@@ -77,7 +77,7 @@ pub(crate) fn check_written(
     if *value != Value::Nil && !writer.is_some_and(|writer| writes(writer.op(), key, value)) {
         findings.add("unexpected", || {
             let text = format!(
-                "{} read {value} in key {key}, which nobody wrote successfully",
+                "unexpected value: {} read {value} from key {key}, but no successful write has that value",
                 who(read)
             );
             Case::new(text, writer.into_iter().chain([read]))
@@ -95,8 +95,7 @@ fn writes(op: &Op, key: &Key, value: &Value) -> bool {
     }
 }
 
-/// Registers that an operation sets if it happens, in the order of its steps; deleting is setting to
-/// nil.
+/// Returns the writes that an operation performs if it takes effect, in order. A delete is a write of nil.
 pub(crate) fn written(op: &Op) -> Vec<(&Key, &Value)> {
     match op {
         Op::Write { key, value } | Op::Cas { key, to: value, .. } => vec![(key, value)],

@@ -1,7 +1,7 @@
-//! Completes the reads of a bank.
+//! Adds missing accounts to the reads of a bank.
 //!
-//! Jepsen's `read` asks for all accounts without naming them. An account that the result lacks was therefore read as absent,
-//! whereas a `read-all` asks only for the accounts that it lists.
+//! Jepsen's `read` requests all accounts without naming them, so an account that is missing from the result was read as
+//! absent. A `read-all`, in contrast, requests only the accounts that it lists.
 
 use crate::{History, Key, Op, Phase, Ret, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// A successful `read` that returned a map.
 pub struct MapRead {
-    /// Positions of its two events.
+    /// The position of the invocation event.
     pub invoked_at: usize,
     pub completed_at: usize,
     /// The independent key of its bank.

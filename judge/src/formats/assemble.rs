@@ -1,9 +1,8 @@
-//! Makes a history of events as they were written: gives processes their names, and hands completions what their
-//! invocations said.
+//! Builds a history from raw events: assigns process ids and pairs completions with their invocations.
 //!
-//! Jepsen writes `:f :read` for every kind of read; what was read tells which it is: a single value, a list
-//! or set, or several accounts. So an invocation may be changed by its completion. Until then it stands as
-//! the read of a single value. What was written may also be known with the answer only, as where the client chose it.
+//! Jepsen writes `:f :read` for every kind of read, and only the result reveals whether it read a single value, a list
+//! or set, or several accounts. An invocation is therefore treated as a single-value read until its completion changes
+//! it. A written value may also be known only at completion, for example if the client chose it.
 
 use super::accounts::{self, MapRead};
 use super::datum::Datum;
@@ -24,26 +23,26 @@ use crate::history::{Header, NemesisEvent, elements};
 use crate::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 use std::sync::mpsc::SyncSender;
 
-/// Between events of a file that tells no time, so that pictures have a width.
+/// Synthetic interval between events in a file without timestamps, so that diagrams have a width.
 const UNTIMED_STEP: u64 = 1_000_000;
 
-/// Names of processes that take over from crashed ones begin here, where no file's own are.
+/// The first id for processes that replace crashed ones. It is above the ids that files normally use.
 const SUCCESSORS: u64 = 1_000_000;
 
 pub struct Assembler {
     history: History,
     shapes: Shapes,
-    /// The caller named a model, which takes precedence over the header's.
+    /// Whether the caller specified a model, which takes precedence over the header's.
     has_model: bool,
     pairs: Pairs,
     map_reads: Vec<MapRead>,
     owners: Owners,
-    /// The file is JSON, as our own: a completion repeats what was invoked, locks have owners, and an event without a
-    /// time has that of the one before.
+    /// Whether the file is JSON and follows the native rules: a completion repeats its invocation, locks have owners,
+    /// and an event without a time inherits that of the previous event.
     exact: bool,
     clients: ByProcess<Client>,
     next_index: u64,
-    /// The index that the file gave last.
+    /// The last explicit index in the file.
     index: Option<u64>,
     next_successor: u64,
     times: Times,
@@ -51,51 +50,52 @@ pub struct Assembler {
     /// The indices of the invocations that the file marks as final reads.
     final_reads: Vec<u64>,
     pub outlet: Option<Outlet>,
-    /// How many events went there, and of each other whether it is an invocation that its completion may still change.
+    /// Number of events already sent to the outlet.
     sent: usize,
+    /// Whether each buffered event is an invocation that its completion may still change.
     is_open: Vec<bool>,
 }
 
-/// Takes the events of a stream as soon as they are final.
+/// The destination for the events of a stream, which are sent as soon as they are final.
 pub struct Outlet {
     pub parts: SyncSender<Reading>,
-    /// Bytes of events that may wait for a completion.
+    /// Maximum number of bytes of events to buffer while waiting for a completion.
     pub memory: usize,
     pub format: Format,
     pub nil_reads: NilPolicy,
 }
 
-/// A stream is handed on in parts of about so many events.
+/// Approximate number of events in each batch of a stream.
 const PART: usize = 512;
 
-/// A stream holds back up to so many events until it is clear whether pairs are values.
+/// Maximum number of events that a stream buffers while it is unclear whether pairs are values.
 const MAX_AMBIGUOUS_EVENTS: usize = 64 * PART;
 
-/// A process of the file.
+/// The state of a process in the file.
 struct Client {
-    /// What it is called here.
+    /// The process id in the resulting history.
     name: ProcessId,
     open: Option<Open>,
-    /// The independent key of its open operation, if the value stands as `[key value]`.
+    /// The independent key of the pending operation, if its value has the form `[key value]`.
     independent_key: Option<Key>,
-    /// The argument of its open `acquire`, which a completion may repeat.
+    /// The argument of the pending `acquire`, which its completion may repeat.
     lock_argument: Option<Value>,
-    /// Its last operation has an unknown outcome.
+    /// Whether the last operation had an unknown outcome.
     crashed: bool,
 }
 
 #[derive(Clone, Copy)]
 struct Open {
     f: &'static str,
-    /// The place of the invocation among the events.
+    /// The position of the invocation among the events.
     event: usize,
     index: u64,
-    /// The invocation named no key, and had no argument.
+    /// Whether the invocation had neither a key nor an argument.
     is_bare: bool,
 }
 
 impl Assembler {
-    /// `expected` comes from the model that the caller names.
+    /// Creates an assembler. `expected` comes from the model that the caller specified, if any.
     pub fn new(format: Format, expected: Option<Shape>) -> Self {
         let mut shapes = Shapes::default();
         shapes.expected = expected.unwrap_or_default();
@@ -120,7 +120,7 @@ impl Assembler {
         }
     }
 
-    /// The history, and what of it was not understood.
+    /// Returns the history, and warnings about anything that was ignored or guessed.
     pub fn finish(mut self, truncated: bool) -> (History, Vec<String>) {
         self.history.truncated = truncated;
         let mut notes = self.unread.notes();
@@ -147,7 +147,7 @@ impl Assembler {
         (self.history, notes)
     }
 
-    /// In the end: refuses logs that were joined one after the other.
+    /// Rejects a file that consists of concatenated logs. Call this after the last event.
     pub fn in_order(&self, file: &str) -> Result<(), ReadError> {
         self.times.joint().map_or(Ok(()), |backwards| {
             Err(ReadError::Line {
@@ -159,7 +159,7 @@ impl Assembler {
         })
     }
 
-    /// Whether there was no event yet.
+    /// Returns whether no event has been added yet.
     pub fn is_empty(&self) -> bool {
         self.next_index == 0
     }
@@ -178,18 +178,18 @@ impl Assembler {
         Ok(())
     }
 
-    /// Takes in the next event, which stands in this line of the file.
+    /// Adds the next event, which is on line `number` of the file.
     pub fn take(&mut self, line: &Line<'_>, number: u64) -> Result<(), Misfit> {
         let index = line.index.unwrap_or(0).max(self.next_index);
         if index > i64::MAX.cast_unsigned() {
-            return Err(Misfit::new("index", "an index that no event has"));
+            return Err(Misfit::new("index", "the index is too large"));
         }
         if let (Some(index), Some(before)) = (line.index, self.index)
             && index <= before
         {
             return Err(Misfit::new(
                 "index",
-                format!("index {index} after index {before}: lines are doubled or out of order"),
+                format!("index {index} after index {before}: lines are duplicated or out of order"),
             ));
         }
         self.index = line.index.or(self.index);
@@ -200,7 +200,7 @@ impl Assembler {
         self.unread.fields(&line.unknown, number);
         self.next_index = index;
         let Who::Process(process) = line.who else {
-            // A client's results must not pass for faults.
+            // Do not mistake a client's results for nemesis events.
             if line.who == Who::Named && line.kind == "ok" && operations::name(line.f).is_ok() {
                 let problem =
                     "this is a client's operation, but its process has a name; expected a number";
@@ -229,7 +229,7 @@ impl Assembler {
             }
             name => name?,
         };
-        // A value may be absent, but not under another name.
+        // The value may be absent, but a misspelled field name is an error.
         if line.value.is_none() && needs_value(line.kind, f) {
             if unread::meant("value", &line.unknown).is_some() {
                 return Err(Misfit::missing("value", &line.unknown));
@@ -241,13 +241,14 @@ impl Assembler {
             "ok" | "fail" | "info" => self.complete(ProcessId(process), f, line),
             other => Err(unknown_kind(other)),
         }?;
-        match (self.sent + self.is_open.len()).is_multiple_of(PART) {
-            true => self.hand_on(),
-            false => Ok(()),
+        if (self.sent + self.is_open.len()).is_multiple_of(PART) {
+            self.hand_on()
+        } else {
+            Ok(())
         }
     }
 
-    /// Leaves out an event that only steers the test client. After a crash the process is a new client.
+    /// Skips an event that only controls the test client. After a crash, the process counts as a new client.
     fn control(&mut self, process: ProcessId, line: &Line<'_>) {
         self.next_index += 1;
         let has_crashed =
@@ -257,7 +258,7 @@ impl Assembler {
         }
     }
 
-    /// Sends the events before the first open invocation to the outlet, if there is one.
+    /// Sends the events before the first pending invocation to the outlet, if there is one.
     fn hand_on(&mut self) -> Result<(), Misfit> {
         let Some(outlet) = &self.outlet else {
             return Ok(());
@@ -267,7 +268,7 @@ impl Assembler {
         if size_of_val(&events[count..]) > outlet.memory {
             let Event { process, index, .. } = events[count];
             let problem = format!(
-                "the operation of process {process} at index {index} is still open, and the stream behind it fills the memory: end it with info"
+                "the operation of process {process} at index {index} is still open, and buffering the events after it exceeds the memory limit: complete it with an info event"
             );
             return Err(Misfit::new("process", problem));
         }
@@ -295,7 +296,7 @@ impl Assembler {
         outlet
             .parts
             .send(part)
-            .map_err(|_| Misfit::new("type", "the stream is not judged any more"))
+            .map_err(|_| Misfit::new("type", "the checker has stopped reading the stream"))
     }
 
     fn invoke(
@@ -402,7 +403,7 @@ impl Assembler {
         value: Datum<'_>,
         scope: Option<&Key>,
     ) -> Result<Op, Misfit> {
-        // Some workloads call their transactions by what these do.
+        // Some workloads name their transactions `read` or `write`.
         let f = match f {
             "read" | "write" if is_steps(value) => "txn",
             f => f,
@@ -445,7 +446,7 @@ impl Assembler {
         self.is_open[open.event - self.sent] = false;
         if line.kind == "info" {
             client.crashed = true;
-            // In files of other tools whoever goes on under this number is a new process.
+            // In files from other tools, a later invocation with this id starts a new process.
             client.open = self.history.header.is_some().then_some(open);
         }
         let invocation = &self.history.events[open.event - self.sent];
@@ -511,7 +512,7 @@ impl Assembler {
         Ok(())
     }
 
-    /// Notes that an operation without a key or an argument succeeded.
+    /// Records that an operation without a key or an argument succeeded.
     fn observed_without_key(&mut self, f: &str) {
         let has_one_object = !matches!(
             self.shapes.expected,
@@ -524,7 +525,7 @@ impl Assembler {
         }
     }
 
-    /// Records the other reading of the next event, a completion, if its invocation's pair may be a value.
+    /// Records the alternative interpretation of the next event, a completion, if its invocation's pair may be a value.
     fn complete_pair(&mut self, open: Open, phase: &Phase, value: Datum<'_>) {
         let Some(family) = Family::of_writer(open.f) else {
             return;
@@ -545,7 +546,7 @@ impl Assembler {
         }
     }
 
-    /// The operation as its answer tells it, and how it ended. The invocation is made the same.
+    /// Returns the operation as refined by its result, and its outcome. Also updates the invocation to match.
     #[inline]
     fn answered(
         &mut self,
@@ -567,7 +568,7 @@ impl Assembler {
             },
         };
         let context = self.context(scope);
-        // A number that was read from a key is the balance of one account; anything else answers a read of the whole bank.
+        // A number read from a key is one account's balance. Anything else is the result of reading the whole bank.
         let is_whole_bank = self.shapes.expected == Shape::Bank
             && matches!(op, Op::Read { .. })
             && (open.is_bare || (scope.is_some() && !matches!(value, Datum::Int(_))));
@@ -594,7 +595,7 @@ impl Assembler {
             } else if self.exact && (self.history.header.is_some() || !writes_nil(invoked)) {
                 let (process, f) = (process.0, open.f);
                 let problem = format!(
-                    "process {process} completes its {f} with another value than it invoked"
+                    "process {process} completes its {f} with a different value than it invoked"
                 );
                 return Err(Misfit::new("value", problem));
             }
@@ -604,8 +605,8 @@ impl Assembler {
         Ok((op, Phase::Ok(ret)))
     }
 
-    /// A drain takes until there is nothing left: it is a dequeue that found the queue empty, and as many
-    /// others as it gave values, by somebody else meanwhile.
+    /// Expands a drain, which dequeues until the queue is empty. It becomes a dequeue that returns nil, plus one
+    /// concurrent dequeue by another process for each value returned.
     fn drained(
         &mut self,
         name: ProcessId,
@@ -617,14 +618,14 @@ impl Assembler {
         if kind != "ok" {
             return Err(Misfit::new(
                 "type",
-                "a drain that may have taken anything cannot be judged",
+                "a drain with an unknown outcome cannot be checked",
             ));
         }
         let values = match value.exactly() {
             Some([_, values]) if is_keyed => values,
             _ => value,
         };
-        // Nil would stand for an empty queue.
+        // A nil element would be mistaken for an empty queue.
         let element = |item: Datum<'_>| match item {
             Datum::Nil => item.to_malformed(),
             _ => item.to_value(),
@@ -665,7 +666,7 @@ impl Assembler {
         self.sent + self.history.events.len() - 1
     }
 
-    /// A name that nobody has.
+    /// Allocates an unused process id.
     fn successor(&mut self) -> ProcessId {
         loop {
             let name = ProcessId(self.next_successor);
@@ -677,7 +678,7 @@ impl Assembler {
     }
 }
 
-/// Ends the history with an event that lists the final reads, if they are reads of single values.
+/// Appends an event that lists the final reads, if they are reads of single values.
 fn mark_final_reads(history: &mut History, mut reads: Vec<u64>, index: u64, time: u64) {
     reads.sort_unstable();
     let is_marked = |event: &Event| {
@@ -693,7 +694,7 @@ fn mark_final_reads(history: &mut History, mut reads: Vec<u64>, index: u64, time
     }
 }
 
-/// Whether an invocation leaves open what it writes.
+/// Returns whether an invocation writes nil, as a placeholder for a value that its completion supplies.
 fn writes_nil(op: &Op) -> bool {
     match op {
         Op::Enqueue { value, .. } | Op::Push { value, .. } => *value == Value::Nil,

@@ -1,7 +1,7 @@
-//! Values as they stand in files, in JSON and EDN alike.
+//! A common representation of parsed JSON and EDN values.
 //!
-//! The values of an event lie one behind the other on a [`Tape`], lists and maps before what they hold: so a line takes
-//! no memory of its own, however many lists are in it.
+//! The values of an event are stored in preorder on a reusable [`Tape`], so parsing a line allocates nothing, however
+//! many collections it contains.
 
 mod canonical;
 mod edn;
@@ -11,7 +11,7 @@ mod json_event;
 pub use canonical::malformed;
 use std::fmt::{self, Write};
 
-/// Deeper nesting is an error: no history needs it.
+/// Maximum nesting depth. No real history comes close to it.
 const DEPTH_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum Notation {
 #[derive(Debug)]
 pub struct Tape {
     notation: Notation,
-    /// What was scanned, each text with escapes once more without them.
+    /// The scanned text, followed by an unescaped copy of each string that contains escapes.
     text: String,
     parts: Vec<Part>,
 }
@@ -35,38 +35,38 @@ enum Part {
     Text(Span),
     Word(Span),
     Other(Span),
-    /// Of these, the place behind all that they hold.
+    /// Collections store the tape index just past their last descendant.
     List(u32),
     Set(u32),
     Map(u32),
 }
 
-/// Bytes of the tape's text.
+/// A byte range in the tape's text.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     start: u32,
     end: u32,
 }
 
-/// A value. Tags of EDN are left out: `#jepsen.history.Op{...}` is the map.
+/// A parsed value. EDN tags are dropped, so `#jepsen.history.Op{...}` is a map.
 #[derive(Clone, Copy, Debug)]
 pub enum Datum<'t> {
     Nil,
     Int(i64),
     Text(&'t str),
-    /// A keyword with its colon, a symbol, or a number of EDN that is no whole one of 64 bits; a whole one of JSON that is
-    /// larger.
+    /// A keyword (with its colon), a symbol, an EDN number that is not a 64-bit integer, or a JSON integer that exceeds
+    /// 64 bits.
     Word(&'t str),
-    /// What JSON has besides, and no operation: true, false and fractions.
+    /// A JSON boolean or fraction.
     Other(&'t str),
     /// A vector, a list or an array.
     List(Items<'t>),
     Set(Items<'t>),
-    /// Names and values take turns.
+    /// A map, as alternating keys and values.
     Map(Items<'t>),
 }
 
-/// What something holds, one by one.
+/// An iterator over the children of a collection.
 #[derive(Clone, Copy, Debug)]
 pub struct Items<'t> {
     tape: &'t Tape,
@@ -74,21 +74,21 @@ pub struct Items<'t> {
     end: u32,
 }
 
-/// Why a text is no value.
+/// A syntax error.
 #[derive(Debug)]
 pub struct Wrong {
-    /// Where, in bytes.
+    /// The byte offset of the error.
     pub offset: usize,
     pub problem: String,
-    /// The text ends in the middle of something.
+    /// Whether the input ended in the middle of a value.
     pub is_cut: bool,
 }
 
-/// Takes a text apart.
+/// Parses text onto a tape.
 struct Scanner<'a, 't> {
     text: &'a str,
     at: usize,
-    /// Where the text begins on the tape.
+    /// The offset of `text` within the tape's text.
     base: usize,
     tape: &'t mut Tape,
 }
@@ -107,7 +107,7 @@ impl Tape {
         self.parts.clear();
     }
 
-    /// Adds the value with which a text begins, if there is any, and tells where it ends. In JSON nothing may follow it.
+    /// Parses the first value of `text`, if any, and returns the offset of its end. In JSON, nothing may follow it.
     pub fn scan(&mut self, text: &str) -> Result<usize, Wrong> {
         match self.notation {
             Notation::Json => self.scanner(text).json(),
@@ -126,7 +126,7 @@ impl Tape {
         }
     }
 
-    /// All values that were scanned.
+    /// Returns all top-level values on the tape.
     pub fn values(&self) -> Items<'_> {
         Items {
             tape: self,
@@ -135,11 +135,11 @@ impl Tape {
         }
     }
 
-    /// Where a field of the first value begins in its text; 0 if it is not there.
+    /// Returns the byte offset of a field of the first value, or 0 if there is no such field.
     pub fn offset_of(&self, field: &str) -> usize {
         let found = self.values().next().and_then(|event| event.field(field));
         let name = found.and_then(|(name, _)| name.word());
-        // Before the name there is a quote or a colon.
+        // Include the quote or colon that precedes the name.
         name.map_or(0, |name| {
             name.as_ptr() as usize - self.text.as_ptr() as usize - 1
         })
@@ -172,7 +172,7 @@ impl<'t> Iterator for Items<'t> {
 }
 
 impl Items<'_> {
-    /// All of it, if it is whole numbers alone, as most lists are.
+    /// Returns the items if they are all integers. This is a fast path for the common case.
     pub fn integers(self) -> Option<Vec<i64>> {
         let parts = &self.tape.parts[self.at as usize..self.end as usize];
         let mut integers = Vec::with_capacity(parts.len());
@@ -185,7 +185,7 @@ impl Items<'_> {
         Some(integers)
     }
 
-    /// What comes before this place.
+    /// Splits off the items before tape index `end`.
     fn split_off(&mut self, end: u32) -> Self {
         let held = Self { end, ..*self };
         self.at = end;
@@ -194,7 +194,7 @@ impl Items<'_> {
 }
 
 impl<'t> Datum<'t> {
-    /// What a list holds, if it is so many.
+    /// Returns the elements of a list that has exactly `N` of them.
     pub fn exactly<const N: usize>(self) -> Option<[Datum<'t>; N]> {
         let Datum::List(mut items) = self else {
             return None;
@@ -206,7 +206,7 @@ impl<'t> Datum<'t> {
         items.next().is_none().then_some(found)
     }
 
-    /// What a keyword, symbol or text says.
+    /// Returns the text of a keyword (without its colon), symbol or string.
     pub fn word(self) -> Option<&'t str> {
         match self {
             Datum::Word(word) => Some(word.strip_prefix(':').unwrap_or(word)),
@@ -215,17 +215,17 @@ impl<'t> Datum<'t> {
         }
     }
 
-    /// What it says, or as it stands.
+    /// Returns the text of a keyword, symbol or string, or the printed form of any other value.
     pub fn said(self) -> String {
         self.word().map_or_else(|| self.to_string(), str::to_owned)
     }
 
-    /// What a map holds under a name.
+    /// Returns the value of a map's field.
     pub fn get(self, name: &str) -> Option<Datum<'t>> {
         self.field(name).map(|(_, value)| value)
     }
 
-    /// What a map has values for.
+    /// Returns the field names of a map.
     pub fn names(self) -> impl Iterator<Item = &'t str> {
         let parts = match self {
             Datum::Map(parts) => Some(parts),
@@ -246,7 +246,7 @@ impl<'t> Datum<'t> {
             .find(|(found, _)| found.word() == Some(name))
     }
 
-    /// Whether it is of a kind that only JSON has, or that stands in JSON.
+    /// Returns whether the value is known to come from JSON.
     pub fn is_json(self) -> bool {
         match self {
             Datum::Other(_) => true,
@@ -257,7 +257,7 @@ impl<'t> Datum<'t> {
         }
     }
 
-    /// Writes it as JSON, or as EDN.
+    /// Prints the value as JSON or EDN.
     fn write(self, f: &mut impl Write, json: bool) -> fmt::Result {
         let (open, items, close) = match self {
             Datum::Nil => return f.write_str(if json { "null" } else { "nil" }),
@@ -282,7 +282,7 @@ impl<'t> Datum<'t> {
                 (false, _) => " ",
             })?;
             match item {
-                // In JSON names are texts, also those that are numbers.
+                // JSON object keys are strings, even if they are numeric.
                 Datum::Int(name) if json && is_map && at % 2 == 0 => write!(f, "\"{name}\"")?,
                 item => item.write(f, json)?,
             }
@@ -298,7 +298,7 @@ impl<'t> Datum<'t> {
     }
 }
 
-/// As it stands in the file.
+/// Prints the value in the notation of its file.
 impl fmt::Display for Datum<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.write(f, self.is_json())
@@ -316,7 +316,7 @@ impl Scanner<'_, '_> {
         self.tape.parts.push(part);
     }
 
-    /// From an offset up to here.
+    /// Returns the span from `start` to the current position.
     fn span(&self, start: usize) -> Span {
         Span {
             start: (self.base + start) as u32,
@@ -324,7 +324,7 @@ impl Scanner<'_, '_> {
         }
     }
 
-    /// Begins a list, a set or a map; [`close`](Self::close) says which.
+    /// Adds a placeholder for a collection. [`close`](Self::close) fills in its type and end.
     fn open(&mut self) -> usize {
         self.add(Part::Nil);
         self.tape.parts.len() - 1
@@ -334,7 +334,7 @@ impl Scanner<'_, '_> {
         self.tape.parts[opened] = kind(self.tape.parts.len() as u32);
     }
 
-    /// What follows an opening quote. `None`: it has no end, or what begins here is not allowed in it.
+    /// Scans a string after its opening quote. Returns `None` if it is unterminated or invalid at the current position.
     #[inline]
     fn quoted(&mut self) -> Option<Span> {
         let start = self.at;
@@ -349,7 +349,7 @@ impl Scanner<'_, '_> {
         Some(span)
     }
 
-    /// The same of a text with escapes, or of several lines.
+    /// The slow path of [`quoted`](Self::quoted), for strings with escapes or control characters.
     #[cold]
     fn unusually_quoted(&mut self, start: usize) -> Option<Span> {
         let text = self.text;
@@ -375,7 +375,7 @@ impl Scanner<'_, '_> {
     }
 }
 
-/// Adds a text without its escapes. An error is the place of one that is not known.
+/// Appends the unescaped `text` to `plain`. An error is the offset of an invalid escape.
 fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
     let unit = |digits: &str| {
         let digits = digits.get(..4)?;
@@ -399,7 +399,7 @@ fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
                 let first = unit(&rest[1..]).ok_or(place)?;
                 let second = rest[5..].strip_prefix("\\u").and_then(unit);
                 let letters = char::decode_utf16(std::iter::once(first).chain(second)).next();
-                // Half of a pair stands alone only in texts that were broken before.
+                // An unpaired surrogate occurs only in strings that were already corrupt.
                 let letter = letters.and_then(Result::ok);
                 let letter = letter.unwrap_or(char::REPLACEMENT_CHARACTER);
                 length = if letter.len_utf16() == 2 { 11 } else { 5 };

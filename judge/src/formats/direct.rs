@@ -1,4 +1,4 @@
-//! Judges files without holding their [`History`]: events as they come, and sessions from their table.
+//! Checks files without building their [`History`]: events are streamed, and session formats use a compact table.
 
 use super::{Format, Options, ReadError, read_in_parts, sessions, sessions_note};
 use crate::history::{IGNORED_NIL_READ, elements};
@@ -11,13 +11,13 @@ use std::io::{BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc;
 
-/// The verdicts on a file, and how it was understood.
+/// The verdicts for a file, and how the file was interpreted.
 #[derive(Clone, Debug)]
 pub struct Judged {
     pub model: String,
     pub format: Format,
     pub events: usize,
-    /// It ends in the middle of an event.
+    /// Whether the file ends in the middle of an event.
     pub truncated: bool,
     pub notes: Vec<String>,
     pub verdicts: BTreeMap<String, Verdict>,
@@ -30,15 +30,17 @@ pub enum StreamError {
     #[error(transparent)]
     Model(#[from] UnknownModel),
     #[error(
-        "{0} needs the whole history; a stream is judged by a linearizable model, or by timestamped"
+        "{0} needs the whole history; only linearizable models and timestamped can check a stream"
     )]
     NeedsAll(String),
-    #[error("{0} tells no order in time, so it can't be judged as a stream")]
+    #[error("{0} has no real-time order, so it cannot be checked as a stream")]
     Sessions(String),
 }
 
-/// A quicker way to the verdicts of [`check_all`](crate::check_all), for a file of sessions and a level with one commit order.
-/// `None` for all else, also for errors: then read the history.
+/// A faster equivalent of [`check_all`](crate::check_all) for a file in a session format and an isolation level that is
+/// defined by a commit order.
+///
+/// Returns `None` in all other cases and on errors. The caller should then read the history normally.
 pub fn check_sessions(
     path: &Path,
     options: Options,
@@ -46,7 +48,7 @@ pub fn check_sessions(
     budget: Budget,
 ) -> Option<Judged> {
     let (datatype, level) = model.split_once('=')?;
-    // A pipe could not be read again.
+    // The fallback could not read a pipe a second time.
     let level = CommitOrder::by_name(datatype, level).filter(|_| path.is_file())?;
     let (text, file) = (
         Text::new(input::open(path).ok()?).ok()?,
@@ -94,11 +96,12 @@ pub fn check_sessions(
     })
 }
 
-/// Parts that are read and wait to be judged.
+/// Maximum number of batches that the reader may be ahead of the checkers.
 const AHEAD: usize = 64;
 
-/// Judges events while another thread reads them, until the input ends or the verdict is certain. Without a `model`, the
-/// header names it. `progress` is told how many events were judged.
+/// Checks events while another thread parses them, until the input ends or the verdict is final.
+///
+/// If `model` is `None`, it is taken from the header. `progress` is called with the number of events checked so far.
 pub fn check_stream(
     input: impl BufRead + Send + 'static,
     file: &str,
@@ -110,7 +113,7 @@ pub fn check_stream(
     let mut stream = model.map(|model| Stream::new(model, budget)).transpose()?;
     let (sender, parts) = mpsc::sync_channel(AHEAD);
     let name = file.to_owned();
-    // Nobody waits for it after a violation: the input may never end.
+    // The reader thread is not joined after a violation, because the input may never end.
     let model = model.map(str::to_owned);
     let reader = std::thread::spawn(move || {
         read_in_parts(
@@ -180,13 +183,13 @@ struct Stream {
     watches: Vec<(String, Box<dyn Watch>)>,
     counts: Vec<(&'static str, Counts)>,
     has_ignored_nil_reads: bool,
-    /// Tells of the first operation that no checker looks at. What follows it can't be judged.
+    /// Describes the first operation that no checker covers. Later events cannot be checked.
     stranger: Option<String>,
 }
 
 impl Stream {
     fn new(model: &str, budget: Budget) -> Result<Self, StreamError> {
-        // Statistics come first.
+        // Skip the `stats` checker, which comes first.
         let checkers = checkers_for(model)?.split_off(1);
         let watches =
             crate::check::named(&checkers).map(|(name, checker)| match checker.watch(budget) {
@@ -238,7 +241,7 @@ impl Stream {
         if is_strange {
             self.stranger.get_or_insert_with(|| {
                 format!(
-                    "the {name} at index {} is not looked at by this model",
+                    "the {name} at index {} is not checked by this model",
                     event.index
                 )
             });

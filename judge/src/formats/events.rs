@@ -1,6 +1,6 @@
-//! Histories whose events are maps, in JSON or EDN: our own, Jepsen's, and Porcupine's of key-value stores.
+//! Reads histories whose events are JSON or EDN maps: the native format, Jepsen's, and Porcupine's key-value format.
 //!
-//! In JSON events mostly stand one a line. Where they don't, and always in EDN, their brackets tell where they end.
+//! JSON files usually have one event per line. Otherwise, and always in EDN, events are delimited by matching brackets.
 
 use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
@@ -8,7 +8,7 @@ use super::line::{Fields, Line, Misfit, header};
 use super::source::{Next, ReadError, Source};
 use std::io::BufRead;
 
-/// Reads a text to its end; tells whether it ended in the middle of an event.
+/// Reads all events, and returns whether the input ended in the middle of one.
 pub fn read(
     input: impl BufRead,
     file: &str,
@@ -41,7 +41,7 @@ fn take_all(
         let Some(text) = source.text()? else {
             return Ok(true);
         };
-        // A text that is cut at a line's end would otherwise be one with a line end in it.
+        // Without trimming, a string truncated at the end of a line would appear to contain a newline.
         let text = match notation {
             Notation::Json => text.trim_ascii_end(),
             Notation::Edn => text,
@@ -71,7 +71,7 @@ fn take_all(
                 }
                 return Err(source.error(wrong.offset, wrong.problem));
             }
-            // Of what is discarded nothing is left.
+            // A value discarded by `#_` leaves nothing on the tape.
             let Some(event) = tape.values().next() else {
                 continue;
             };

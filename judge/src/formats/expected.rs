@@ -1,7 +1,7 @@
-//! What a model expects a `read` to return.
+//! The type of result that each model expects from a `read`.
 //!
-//! Jepsen calls reads of registers, sets, lists and banks all `read`. The results usually tell them apart, but not when the
-//! server answers wrongly or always returns nil. The model settles those cases.
+//! Jepsen uses `read` for registers, sets, lists and banks alike. The results usually distinguish them, but not if the
+//! server responds incorrectly or always returns nil. The model decides those cases.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shape {
@@ -10,7 +10,7 @@ pub enum Shape {
     Any,
     /// One value.
     Single,
-    /// One number, which is 0 at first.
+    /// One number, which is initially 0.
     Counter,
     /// One value, or a map of several registers.
     Registers,
@@ -35,7 +35,7 @@ impl Expected {
         uses_nil: false,
     };
 
-    /// `model` is as for [`checkers_for`](crate::checkers_for), or empty.
+    /// Parses `model`, which is empty or has the syntax of [`checkers_for`](crate::checkers_for).
     pub fn new(model: &str) -> Self {
         let parts = model.split('+').filter_map(Self::from_part);
         let joined = parts.reduce(|a, b| Self {

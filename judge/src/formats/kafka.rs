@@ -11,7 +11,7 @@ use crate::{Key, Op, Value};
 
 const STEPS: &str = "steps as [\"send\", key, value] or [\"poll\"]";
 
-/// Characters of an unreadable result that are kept for the report.
+/// Maximum number of characters of a malformed result to keep for the report.
 const MAX_UNREADABLE_CHARS: usize = 120;
 
 /// Returns whether an event only controls the test client and claims nothing about the logs.
@@ -19,7 +19,7 @@ pub fn is_control(f: Datum<'_>) -> bool {
     matches!(f.word(), Some("crash" | "debug-topic-partitions"))
 }
 
-/// Returns whether an invocation belongs to this workload. Our own `send` and `poll` have a number as their value.
+/// Returns whether an invocation belongs to this workload. The native `send` and `poll` have a number as their value.
 pub fn is_invocation(f: &str, value: Datum<'_>) -> bool {
     let starts_with_step = |step: Datum<'_>| match step {
         Datum::List(mut parts) => {
@@ -108,7 +108,7 @@ fn completed_steps(invoked: &[Step], value: Datum<'_>) -> Option<Vec<Step>> {
 }
 
 fn completed_step(invoked: &Step, step: Datum<'_>) -> Option<Step> {
-    // The client did not get to this step, or learned nothing from it.
+    // The client did not reach this step, or got no result from it.
     if invoked_step(step).is_ok_and(|step| step == *invoked) {
         return Some(invoked.clone());
     }

@@ -1,4 +1,4 @@
-//! The fields of an event, whatever notation it is written in.
+//! The fields of a raw event, independent of its notation.
 
 use super::datum::Datum;
 use crate::history::Header;
@@ -6,7 +6,7 @@ use crate::history::jsonl::VERSION;
 use crate::history::unread;
 use crate::kafka::request::{REBALANCE_FIELD, REWIND_FIELD};
 
-/// The fields of an event, in the order in which they are mostly written.
+/// The fields of an event, in their usual order.
 pub const FIELDS: [&str; 8] = [
     "index", "time", "process", "type", "f", "key", "value", "error",
 ];
@@ -14,20 +14,20 @@ pub const FIELDS: [&str; 8] = [
 /// The values of [`FIELDS`].
 pub type Fields<'t> = [Option<Datum<'t>>; FIELDS.len()];
 
-/// An event as it was written.
+/// An event as it appears in the file.
 #[derive(Debug)]
 pub struct Line<'t> {
     pub index: Option<u64>,
     pub time: Option<u64>,
     pub who: Who,
-    /// Of a client `invoke`, `ok`, `fail` or `info`.
+    /// The event's type: `invoke`, `ok`, `fail` or `info` for a client.
     pub kind: &'t str,
-    /// Nil stands for a transaction.
+    /// The operation's name. Nil means a transaction.
     pub f: Datum<'t>,
     pub key: Option<Datum<'t>>,
     pub value: Option<Datum<'t>>,
     pub error: Option<Datum<'t>>,
-    /// Names of fields that are none of these.
+    /// The names of unrecognized fields.
     pub unknown: Vec<&'t str>,
     /// The whole event, for the fields that only some workloads have.
     pub event: Option<Datum<'t>>,
@@ -36,7 +36,7 @@ pub struct Line<'t> {
 /// The field that marks a read as made after the system had time to converge.
 pub const FINAL_FIELD: &str = "final?";
 
-/// Fields of single workloads that are read, or that only steer the test client.
+/// Workload-specific fields, which are either read elsewhere or only control the test client.
 const WORKLOAD_FIELDS: [&str; 6] = [
     FINAL_FIELD,
     REWIND_FIELD,
@@ -50,7 +50,7 @@ const WORKLOAD_FIELDS: [&str; 6] = [
 pub enum Who {
     Process(u64),
     Nemesis,
-    /// A process with another name. Its events count as those of a nemesis.
+    /// A process with any other name. Its events are treated as nemesis events.
     Named,
 }
 
@@ -64,7 +64,7 @@ impl Who {
     }
 }
 
-/// What is wrong with a field of an event.
+/// An error in a field of an event.
 #[derive(Debug)]
 pub struct Misfit {
     pub field: &'static str,
@@ -91,11 +91,11 @@ impl Misfit {
         )
     }
 
-    /// Says which other field may stand for the missing one.
+    /// Creates the error for a missing field, mentioning an unknown field that may be a misspelling of it.
     pub fn missing(field: &'static str, unknown: &[&str]) -> Self {
         let problem = match unread::meant(field, unknown) {
             Some(other) => {
-                format!("field \"{field}\" is missing; there is {other:?}, which is not known")
+                format!("field \"{field}\" is missing; found the unknown field {other:?} instead")
             }
             None => format!("field \"{field}\" is missing"),
         };
@@ -106,7 +106,10 @@ impl Misfit {
 impl<'t> Line<'t> {
     pub fn of(event: Datum<'t>) -> Result<Self, Misfit> {
         let Datum::Map(mut parts) = event else {
-            return Err(Misfit::new("", format!("an event is a map, not {event}")));
+            return Err(Misfit::new(
+                "",
+                format!("an event must be a map, not {event}"),
+            ));
         };
         let mut fields = [None; FIELDS.len()];
         let mut unknown = Vec::new();
@@ -124,19 +127,19 @@ impl<'t> Line<'t> {
                 let field = FIELDS[at];
                 return Err(Misfit::new(
                     field,
-                    format!("field \"{field}\" stands twice"),
+                    format!("field \"{field}\" appears twice"),
                 ));
             }
             next = at + 1;
         }
-        // One that differs from a known field in letter case only is no other field.
+        // A name that differs from a known field only in case is a typo.
         for name in &unknown {
             let known = FIELDS
                 .iter()
                 .position(|field| field.eq_ignore_ascii_case(name));
             if let Some(at) = known.filter(|at| fields[*at].is_none()) {
                 let field = FIELDS[at];
-                let problem = format!("field {name:?} is not known; it is written \"{field}\"");
+                let problem = format!("unknown field {name:?}; did you mean \"{field}\"?");
                 return Err(Misfit::new(field, problem));
             }
         }
@@ -150,13 +153,13 @@ impl<'t> Line<'t> {
         self.event?.get(field)
     }
 
-    /// Returns whether such a field is `true`.
+    /// Returns whether a field that is not one of [`FIELDS`] is `true`.
     pub fn is_set(&self, field: &str) -> bool {
         let value = self.other(field);
         matches!(value, Some(Datum::Word("true") | Datum::Other("true")))
     }
 
-    /// Of the values of [`FIELDS`], and the names of others.
+    /// Builds an event from the values of [`FIELDS`] and the names of the unknown fields.
     #[inline(always)]
     pub fn new(fields: &Fields<'t>, unknown: Vec<&'t str>) -> Result<Self, Misfit> {
         let [index, time, process, kind, f, key, value, error] = *fields;
@@ -180,7 +183,7 @@ impl<'t> Line<'t> {
         let kind = kind.word().ok_or_else(|| unknown_kind(&kind.to_string()))?;
         let f = given(f);
         let is_list = matches!(value, Some(Datum::List(_)));
-        // Without a name it is a transaction, unless that stands elsewhere.
+        // An event without `f` is a transaction, unless the name seems to be in a misspelled field.
         if f.is_none() && matches!(who, Who::Process(_)) {
             let speaks = matches!(kind, "invoke" | "ok");
             if unread::meant("f", &unknown).is_some() || (speaks && !is_list) {
@@ -207,10 +210,10 @@ impl<'t> Line<'t> {
 fn number(field: &'static str, value: Option<Datum<'_>>) -> Result<Option<u64>, Misfit> {
     match value {
         None => Ok(None),
-        // A time before the run's start, and the index of an event that has none.
+        // A negative time precedes the start of the run, and a negative index means that there is none.
         Some(Datum::Int(..0)) => Ok((field == "time").then_some(0)),
         Some(value) => match count(value) {
-            None => Err(Misfit::expected(field, "a whole number from 0", value)),
+            None => Err(Misfit::expected(field, "a non-negative integer", value)),
             number => Ok(number),
         },
     }
@@ -230,7 +233,7 @@ fn count(datum: Datum<'_>) -> Option<u64> {
     }
 }
 
-/// The header of a history, if this is one and no event, and the names of fields that it does not have.
+/// Parses a header and returns it with the names of its unknown fields. Returns `None` if `event` is not a header.
 pub fn header<'t>(event: Datum<'t>) -> Option<Result<(Header, Vec<&'t str>), Misfit>> {
     let version = event.get("version")?;
     if event.get("type").is_some() {

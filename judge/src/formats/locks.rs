@@ -1,4 +1,4 @@
-//! Lock results that are maps, as in Jepsen's Hazelcast tests: `{:client "c1", :fence 8, :uid "a1"}`.
+//! Parses lock results that are maps, as in Jepsen's Hazelcast tests: `{:client "c1", :fence 8, :uid "a1"}`.
 
 use super::datum::Datum;
 use crate::{History, Op, ProcessId, Ret, Value};
@@ -19,10 +19,10 @@ pub fn acquired(result: Datum<'_>) -> Ret {
     }
 }
 
-/// The clients that completions name.
+/// The lock owners reported in completions.
 #[derive(Default)]
 pub struct Owners {
-    /// By the position of the invocation.
+    /// The owner of each operation, by the position of its invocation.
     of_operation: FxHashMap<usize, Value>,
     of_process: FxHashMap<ProcessId, Value>,
 }
@@ -35,7 +35,8 @@ impl Owners {
         }
     }
 
-    /// Gives each lock operation its owner. If one that may have happened has none, all owners become nil, and a note says so.
+    /// Assigns an owner to each lock operation. If one that may have taken effect has no known owner, all owners become
+    /// nil and a warning is returned.
     pub fn settle(&self, history: &mut History) -> Option<String> {
         if self.of_operation.is_empty() {
             return None;

@@ -1,5 +1,5 @@
-//! The log of a Jepsen run, as Porcupine and others take it: of all its lines, those in which `jepsen.util` or
-//! `jepsen.print` tells of an operation. `history.txt` has the same lines without anything before the process.
+//! Reads the log of a Jepsen run, as Porcupine and other tools do. Only the lines in which `jepsen.util` or
+//! `jepsen.print` logs an operation are used. `history.txt` has the same lines without the prefix before the process.
 //!
 //! ```text
 //! INFO  jepsen.util - 2 :invoke :write 4
@@ -20,10 +20,10 @@ use std::io::BufRead;
 /// Maximum length of a value that an error quotes.
 const MAX_QUOTED_CHARS: usize = 60;
 
-/// Who tells of operations.
+/// The loggers that log operations.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// Where a line goes on behind such a logger's name, and behind what some tests put in brackets there.
+/// Returns the offset after the logger's name and after the bracketed prefix that some tests add.
 fn behind_mark(line: &str) -> Option<usize> {
     let ends = LOGGERS
         .iter()
@@ -41,7 +41,8 @@ fn behind_mark(line: &str) -> Option<usize> {
     Some(line.len() - told.trim_start().len())
 }
 
-/// Which word of a text is the type of an event with an operation behind it, as in `:invoke :read`; not within a map.
+/// Returns the index of the word that is an event type followed by an operation, as in `:invoke :read`. Words inside a
+/// map are ignored.
 fn type_at(text: &str) -> Option<usize> {
     let words = || {
         text.split_whitespace()
@@ -52,7 +53,7 @@ fn type_at(text: &str) -> Option<usize> {
     })
 }
 
-/// Whether a line is one of `history.txt`.
+/// Returns whether a line has the format of `history.txt`.
 fn is_bare(line: &str) -> bool {
     type_at(line) == Some(1)
 }
@@ -68,7 +69,7 @@ pub fn begins_like_log(beginning: &str) -> bool {
     }
 }
 
-/// Whether a text begins like the log of a Jepsen run. Its first operation may come much later.
+/// Returns whether a text begins like a Jepsen log. The first operation may come much later.
 fn is_log(beginning: &str) -> bool {
     is_bare(beginning)
         || beginning.lines().any(|line| {
@@ -76,7 +77,7 @@ fn is_log(beginning: &str) -> bool {
         })
 }
 
-/// Reads a log to its end; tells whether it ended in the middle of an event, and what else is to be said.
+/// Reads a whole log. Returns whether it ended in the middle of an event, and an optional warning.
 pub fn read(
     input: impl BufRead,
     file: &str,
@@ -92,7 +93,7 @@ pub fn read(
         let found = source.next_line()?;
         if found == Next::End && !told {
             let mut note = format!(
-                "none of its {} lines tells of an operation, such as: {EXAMPLE}",
+                "no operation was found up to the end of the file (line {}); expected lines such as: {EXAMPLE}",
                 source.line()
             );
             if let Some(line) = similar {
@@ -122,11 +123,11 @@ pub fn read(
         tape.clear();
         let taken = line(text, start, &mut tape).and_then(|line| {
             let Some(mut line) = line else {
-                // Without it, the rest would be another history.
+                // Silently skipping this line would change the history.
                 let odd = |_| {
                     Err((
                         start,
-                        format!("this looks like an operation, but not as in: {EXAMPLE}"),
+                        format!("this looks like an operation, but does not have the expected form: {EXAMPLE}"),
                     ))
                 };
                 return type_at(&text[start..]).map_or(Ok(()), odd);
@@ -144,7 +145,8 @@ pub fn read(
     }
 }
 
-/// `2 :invoke :write 4`, from an offset on; `None`: it tells of something else. An error has its own offset.
+/// Parses an event such as `2 :invoke :write 4` at offset `start`. Returns `None` if the line is not an event. An error
+/// includes its offset.
 fn line<'t>(
     text: &'t str,
     start: usize,
@@ -163,7 +165,7 @@ fn line<'t>(
     };
     if !f.starts_with(':') {
         let offset = text.len() - rest.len() - f.len();
-        return Err((offset, "an event without an operation".to_owned()));
+        return Err((offset, "the event has no operation".to_owned()));
     }
     let wrong = |problem: &str| {
         let value = shown::short(rest.trim(), MAX_QUOTED_CHARS);
@@ -174,15 +176,16 @@ fn line<'t>(
     };
     let length = tape.scan(rest).map_err(|error| wrong(&error.problem))?;
     let more = rest[length..].trim();
-    // Behind the value of a completion there may be what went wrong: data, or words of a server.
+    // The value of a completion may be followed by an error, either as EDN or as a server's message.
     let is_datum = tape.scan(more).is_ok_and(|length| length == more.len());
     let mut values = tape.values();
     let value = values
         .next()
-        .ok_or_else(|| wrong("an operation needs one, if only nil"))?;
-    let error = match is_datum {
-        true => values.next(),
-        false => Some(Datum::Text(more)),
+        .ok_or_else(|| wrong("every operation needs a value, even if it is nil"))?;
+    let error = if is_datum {
+        values.next()
+    } else {
+        Some(Datum::Text(more))
     };
     Ok(Some(Line {
         index: None,
@@ -198,7 +201,7 @@ fn line<'t>(
     }))
 }
 
-/// The first word and what follows it.
+/// Splits off the first word.
 fn word(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     let end = text.find(char::is_whitespace).unwrap_or(text.len());

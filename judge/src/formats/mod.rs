@@ -1,26 +1,26 @@
-//! Histories in the formats of other tools.
+//! Parsers for history files, in the native format and in those of other tools.
 //!
-//! [`read`] takes any of them and gives a [`History`]. On the way from text to history each file has one job:
+//! [`read`] accepts any of them and returns a [`History`]. Each submodule handles one step:
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | `source` | the next line, or the next event, and the place of what is wrong in it |
-//! | `datum` | values of JSON and EDN |
-//! | `line` | the fields of an event |
-//! | `operations` | what `f` and `value` mean |
-//! | `kafka` | the same for Jepsen's `kafka` workload |
+//! | `source` | splits the input into lines or events, and tracks positions for errors |
+//! | `datum` | parses JSON and EDN values |
+//! | `line` | extracts the fields of an event |
+//! | `operations` | interprets `f` and `value` |
+//! | `kafka` | does the same for Jepsen's `kafka` workload |
 //! | `assemble` | pairs invocations with completions |
-//! | `times` | whether the order of the lines can be that in time |
-//! | `expected` | what the model expects a `read` to return |
-//! | `reads` | which objects are registers, and which are lists or sets |
-//! | `pairs` | whether `[0 1]` is a key with a value, or a value |
-//! | `accounts`, `locks` | the reads of a bank, and lock results that are maps |
-//! | `direct` | from the file to the verdict, without holding the history |
-//! | `events`, `log`, `sessions` | the formats: events as maps, logs of Jepsen's runs, transactions of sessions |
+//! | `times` | validates that the lines are in chronological order |
+//! | `expected` | lists what each model expects a `read` to return |
+//! | `reads` | decides which objects are registers, and which are lists or sets |
+//! | `pairs` | decides whether `[0 1]` is a key with a value, or a value |
+//! | `accounts`, `locks` | handle bank reads, and lock results that are maps |
+//! | `direct` | checks a file without building its history |
+//! | `events`, `log`, `sessions` | read the three families of formats: event maps, Jepsen logs, session transactions |
 //!
-//! A line that makes no sense is an error with its line and column. A file that ends in the middle of an event
-//! is read up to there, and [`History::truncated`] says so. No reader recurses deeper than a bound, and none
-//! keeps more than one event besides the history.
+//! An invalid line is an error with a line and column. A file that ends in the middle of an event is read up to that
+//! point, and [`History::truncated`] is set. Recursion depth is bounded, and no parser buffers more than one event in
+//! addition to the history.
 
 mod accounts;
 mod assemble;
@@ -59,63 +59,65 @@ use std::path::Path;
 use std::sync::mpsc::SyncSender;
 
 named! {
-    /// A kind of history file.
+    /// A history file format.
     pub enum Format {
-        /// Our own: one JSON object a line.
+        /// The native format: one JSON object per line.
         Jsonl = "jsonl" | "json",
-        /// Jepsen's `history.edn`: maps, one after the other or in one vector, also as tagged records.
+        /// Jepsen's `history.edn`: maps or tagged records, either in sequence or in one vector.
         JepsenEdn = "jepsen-edn" | "edn" | "jepsen",
         /// The log of a Jepsen run, `jepsen.log`: lines such as `INFO [jepsen worker 0] jepsen.util: 0 :invoke :read nil`.
         PorcupineLog = "porcupine-log" | "log" | "etcd" | "porcupine-jepsen-log",
-        /// EDN maps with get, put and append of texts; what was never put reads as the empty text.
+        /// EDN maps with get, put and append of strings. A key that was never written reads as the empty string.
         PorcupineKv = "porcupine-kv" | "kv",
-        /// `r(key,value,session,transaction)`, as Plume and PolySI take it.
+        /// Lines of the form `r(key,value,session,transaction)`, as used by Plume and PolySI.
         Plume = "plume",
-        /// `r key value` with `-----` between transactions and `=====` between sessions, as AWDIT's tests have it.
+        /// Lines of the form `r key value`, with `-----` between transactions and `=====` between sessions, as in
+        /// AWDIT's tests.
         Awdit = "awdit",
     }
 
     pub struct UnknownFormat("unknown format");
 }
 
-/// What a read of nil in a register says.
+/// How to interpret a register read that returned nil.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NilReads {
-    /// The register held nothing.
+    /// The register was empty.
     Seen,
-    /// Nothing: the read is left out. This is how Knossos takes it.
+    /// The result is unknown, so the read is ignored. This is Knossos's interpretation.
     Unknown,
 }
 
-/// How to read.
+/// Options for reading a history.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// Default: what the file's name and beginning look like.
+    /// The file format. By default it is detected from the file's name and first bytes.
     pub format: Option<Format>,
-    /// Default: unknown in Jepsen's EDN unless the [model](read_for_model) gives nil a meaning; seen in all other formats.
+    /// How to interpret nil reads. The default is `Unknown` for Jepsen's EDN, unless the [model](read_for_model) gives
+    /// nil a meaning, and `Seen` for all other formats.
     pub nil_reads: Option<NilReads>,
-    /// Bytes of text, uncompressed, that are read at the most: a history takes about as much memory.
+    /// Maximum number of uncompressed bytes to read. A history needs about as much memory.
     pub text_max: Option<u64>,
 }
 
-/// A history and how it was understood.
+/// A parsed history, and how its file was interpreted.
 #[derive(Clone, Debug)]
 pub struct Reading {
     pub history: History,
     pub format: Format,
-    /// There was more text than [`Options::text_max`] allows: the history is its beginning.
+    /// Whether the input exceeded [`Options::text_max`], so that the history is only a prefix.
     pub cut: bool,
-    /// What whoever judges it should know, a sentence each.
+    /// Warnings about how the file was interpreted, one sentence each.
     pub notes: Vec<String>,
 }
 
 impl History {
-    /// Reads a history file of our own format.
+    /// Reads a history file in the native format.
     pub fn from_path(path: impl AsRef<Path>) -> Result<Self, ReadError> {
         read_path(path, OWN).map(|reading| reading.history)
     }
 
-    /// Reads a history of our own format from anywhere, compressed or not; `file` names it in errors.
+    /// Reads a history in the native format, which may be compressed. `file` is its name in error messages.
     pub fn from_reader(input: impl BufRead, file: impl Into<String>) -> Result<Self, ReadError> {
         read(input, &file.into(), OWN).map(|reading| reading.history)
     }
@@ -128,8 +130,8 @@ const OWN: Options = Options {
 };
 
 impl Header {
-    /// Whether the history was converted from a format that tells the order within each session only: such a
-    /// format stands in the place of the workload.
+    /// Returns whether the history was converted from a format that records only the order within each session. The
+    /// name of that format is then stored as the workload.
     pub fn is_of_sessions(&self) -> bool {
         let mut formats = Format::ALL.into_iter();
         formats.any(|format| format.is_of_sessions() && format.name() == self.workload)
@@ -146,16 +148,17 @@ pub fn read_path(path: impl AsRef<Path>, options: Options) -> Result<Reading, Re
     read(input, &file, options)
 }
 
-/// Reads a history from anywhere, in any encoding and compressed or not; `file` names it in errors, and its end may
-/// tell its format.
+/// Reads a history in any supported format, encoding and compression. `file` is its name in error messages, and its
+/// extension helps to detect the format.
 pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading, ReadError> {
     read_into(input, file, options, None, None)
 }
 
 /// Like [`read`], for a history that will be checked against `model`; the default is the model in the file's header.
 ///
-/// The model decides what the file leaves open: whether reads that all returned nil are of a register or of a set, and whether a
-/// result of an unexpected shape is the server's wrong answer. Prefer this function whenever the model is known.
+/// The model resolves ambiguities in the file: whether reads that all returned nil are of a register or of a set, and
+/// whether a result of an unexpected shape is a wrong response from the server. Prefer this function whenever the model
+/// is known.
 pub fn read_for_model(
     input: impl BufRead,
     file: &str,
@@ -165,7 +168,7 @@ pub fn read_for_model(
     read_into(input, file, options, model, None)
 }
 
-/// Sends a history part by part, holding at most so many bytes of it. The last part has the notes.
+/// Sends a history in batches, buffering at most `memory` bytes. The last batch carries the warnings.
 fn read_in_parts(
     input: impl BufRead,
     file: &str,
@@ -175,7 +178,7 @@ fn read_in_parts(
     parts: SyncSender<Reading>,
 ) -> Result<(), ReadError> {
     let last = read_into(input, file, options, model, Some((parts.clone(), memory)))?;
-    // The verdict may be there already.
+    // The receiver is gone if it already has a verdict.
     let _ = parts.send(last);
     Ok(())
 }
@@ -235,7 +238,7 @@ fn read_into(
         Format::Awdit => (sessions::awdit(&mut text, file)?.history(), Vec::new()),
     };
     if format.is_of_sessions() {
-        // A file that is made of it tells by this name where it is from.
+        // Record the source format, so that it survives conversion to the native format.
         history.header = Some(Header {
             version: jsonl::VERSION,
             workload: format.name().to_owned(),
@@ -245,9 +248,10 @@ fn read_into(
     let is_full = text.limit() == 0;
     let cut = is_full && !text.into_inner().fill_buf().map_err(at)?.is_empty();
     history.truncated |= cut;
-    let mut notes = match is_empty {
-        true => vec!["the file is empty".to_owned()],
-        false => notes(format, &history),
+    let mut notes = if is_empty {
+        vec!["the file is empty".to_owned()]
+    } else {
+        notes(format, &history)
     };
     notes.extend(nil_reads.apply(&mut history));
     notes.extend(unread);
@@ -271,17 +275,17 @@ fn notes(format: Format, history: &History) -> Vec<String> {
 
 fn sessions_note(origin: &str) -> String {
     format!(
-        "{origin} tells the order within each session only: what rests on real time between sessions means nothing here"
+        "{origin} records only the order within each session, so real-time order between sessions is meaningless here"
     )
 }
 
 impl Format {
-    /// Whether it tells the order within each session only.
+    /// Returns whether the format records only the order within each session.
     pub fn is_of_sessions(self) -> bool {
         matches!(self, Format::Plume | Format::Awdit)
     }
 
-    /// The format that a file of this name and beginning most likely has.
+    /// Guesses the format from a file's name and first bytes.
     pub fn recognize(file: &str, head: &[u8]) -> Self {
         let name = [".zst", ".gz"]
             .iter()
@@ -310,7 +314,8 @@ impl Format {
     }
 }
 
-/// Whether a text begins with an object whose first name is in quotes and has a colon behind it, perhaps in an array.
+/// Returns whether a text begins with an object, possibly inside an array, whose first key is quoted and followed by a
+/// colon.
 fn is_json(start: &str) -> bool {
     let object = start.strip_prefix('[').unwrap_or(start).trim_start();
     let name = object.strip_prefix('{').map(str::trim_start);
@@ -319,8 +324,8 @@ fn is_json(start: &str) -> bool {
         .is_some_and(|(_, rest)| rest.trim_start().starts_with(':'))
 }
 
-/// What the `value` of an operation's answer, as a file of ours would have it, says that it gave back; an error says what is
-/// allowed.
+/// Parses the `value` of an `ok` event in the native format as the result of `op`. An error describes the expected
+/// value.
 pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String> {
     if op.gives_nothing() {
         return Ok(Ret::Done);
@@ -342,7 +347,7 @@ pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String
     }
 }
 
-/// Our own format as far as it can be read, what of it was not understood, and why it can't be read further.
+/// Reads the native format up to the first error. Returns the history so far, the warnings, and that error.
 pub(crate) fn read_part(
     input: impl BufRead,
     file: &str,

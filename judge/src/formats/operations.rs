@@ -1,4 +1,4 @@
-//! What `f` and `value` of an event mean, in every format: operations, their values and what they returned.
+//! Interprets the `f` and `value` fields of an event as an operation and its result, for every format.
 
 use super::datum::{Datum, Items};
 use super::expected::Shape;
@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use std::mem::discriminant;
 use std::sync::Arc;
 
-/// Names of operations, each with those that other tools use.
+/// The names of operations, each with the aliases that other tools use.
 const NAMES: [(&str, &[&str]); 27] = [
     ("read", &["r", "get"]),
     ("write", &["w", "put"]),
@@ -27,7 +27,7 @@ const NAMES: [(&str, &[&str]); 27] = [
     ("remove", &[]),
     ("enqueue", &[]),
     ("dequeue", &[]),
-    // As many dequeues as it takes.
+    // Dequeues until the queue is empty.
     ("drain", &[]),
     ("push", &[]),
     ("pop", &[]),
@@ -38,7 +38,7 @@ const NAMES: [(&str, &[&str]); 27] = [
     ("poll", &[]),
     ("assign", &[]),
     ("subscribe", &[]),
-    // If there is no such row: a cas from nil.
+    // Inserts a row if none exists. Represented as a cas from nil.
     ("insert", &[]),
     ("publish", &[]),
     ("watch", &[]),
@@ -47,7 +47,7 @@ const NAMES: [(&str, &[&str]); 27] = [
     ("txn", &[""]),
 ];
 
-/// What an operation is called here.
+/// Returns the canonical name of an operation.
 #[inline(always)]
 pub fn name(f: Datum<'_>) -> Result<&'static str, Misfit> {
     // Comparing with a literal is much faster than searching the table.
@@ -88,7 +88,7 @@ fn look_up_name(f: Datum<'_>) -> Result<&'static str, Misfit> {
     })
 }
 
-/// Whether an event of this type has something to say in its value.
+/// Returns whether an event of this type and operation requires a value.
 pub fn needs_value(kind: &str, f: &str) -> bool {
     match kind {
         "invoke" => !matches!(
@@ -121,7 +121,7 @@ pub fn needs_value(kind: &str, f: &str) -> bool {
     }
 }
 
-/// An invocation's value that is a pair of a key and the value proper, as `jepsen.independent` makes them.
+/// Returns the key and the inner value if an invocation's value is a pair as produced by `jepsen.independent`.
 pub fn keyed<'t>(f: &str, value: Datum<'t>) -> Option<[Datum<'t>; 2]> {
     let pair = value.exactly()?;
     let is_keyed = match f {
@@ -135,7 +135,8 @@ pub fn keyed<'t>(f: &str, value: Datum<'t>) -> Option<[Datum<'t>; 2]> {
     is_keyed.then_some(pair)
 }
 
-/// Whether a value holds the steps of a transaction, and nothing else: some workloads call theirs `read` and `write`.
+/// Returns whether a value consists only of transaction steps. Some workloads name their transactions `read` and
+/// `write`.
 #[inline]
 pub fn is_steps(value: Datum<'_>) -> bool {
     matches!(value, Datum::List(items) if are_steps(items))
@@ -150,12 +151,14 @@ fn are_steps(mut steps: Items<'_>) -> bool {
     steps.next().is_some_and(is_step) && steps.all(is_step)
 }
 
-/// What the meaning of an event's value depends on.
+/// The context that determines how an event's value is interpreted.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
-    /// The file is JSON, like our own: locks have owners, and a completion repeats its invocation.
+    /// Whether the file is JSON and follows the native rules: locks have owners, and a completion repeats its
+    /// invocation.
     pub exact: bool,
-    /// A result of the wrong shape is an error, because it comes from a client program and not from a recorded server.
+    /// Whether a result of the wrong shape is an error, because it comes from a client program rather than a recorded
+    /// server.
     pub is_strict: bool,
     /// The independent key under which a transaction or a bank's operation runs.
     pub scope: Option<&'a Key>,
@@ -163,7 +166,7 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Returns the operation that an invocation asks for.
+    /// Parses the operation of an invocation.
     pub fn operation(self, f: &str, key: Key, datum: Datum<'_>) -> Result<Op, Misfit> {
         let value = || datum.to_value();
         let owner = || if self.exact { value() } else { Value::Nil };
@@ -182,7 +185,7 @@ impl Context<'_> {
                 },
                 None => return Err(Misfit::expected("value", "[from, to]", datum)),
             },
-            // Whether a string is appended to a string or to a list is settled later.
+            // `reads` decides later whether the string is appended to a string or to a list.
             "append" | "concat" => match value() {
                 Value::Nil if !self.exact => Op::Concat {
                     key,
@@ -191,7 +194,7 @@ impl Context<'_> {
                 Value::Text(suffix) if !suffix.starts_with(DATA_PREFIX) => {
                     Op::Concat { key, suffix }
                 }
-                _ if f == "concat" => return Err(Misfit::expected("value", "a text", datum)),
+                _ if f == "concat" => return Err(Misfit::expected("value", "a string", datum)),
                 _ => Op::Append {
                     key,
                     value: added(datum)?,
@@ -235,7 +238,7 @@ impl Context<'_> {
             "insert" => Op::Cas {
                 key,
                 from: Value::Nil,
-                // A row is there even if the event does not show it.
+                // The insert creates a row even if the event has no value.
                 to: if matches!(datum, Datum::Nil) {
                     "nil".into()
                 } else {
@@ -272,8 +275,8 @@ impl Context<'_> {
         })
     }
 
-    /// Returns the operation, now that its result is known, and the result. What was written may be known only now, and what was
-    /// read suggests which kind of read it was.
+    /// Parses a result, and returns it with the refined operation. The completion may supply the written value, and the
+    /// shape of a read's result suggests which kind of read it was.
     pub fn result(self, op: Op, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
         let ret = match &op {
             Op::Read { key } => match datum {
@@ -310,11 +313,11 @@ impl Context<'_> {
                 })
             }
             Op::List { .. } => Ret::List(match datum {
-                // One that was never appended to.
+                // The list was never appended to.
                 Datum::Nil => Vec::new(),
                 Datum::List(items) | Datum::Set(items) => self.elements(items)?,
                 _ => vec![elements::intern(
-                    self.malformed("a list of whole numbers", datum)?,
+                    self.malformed("a list of integers", datum)?,
                 )],
             }),
             Op::Acquire { owner, .. } => match locks::acquired(datum) {
@@ -334,14 +337,14 @@ impl Context<'_> {
             Op::ReadAll { keys } => Ret::Map(self.read_all(keys, datum)?),
             Op::Txn { ops } => return self.transaction(ops, datum),
             _ if matches!(datum, Datum::Nil) => Ret::Done,
-            // The completion names the client.
+            // The completion only identifies the client.
             Op::Release { .. } if matches!(datum, Datum::Map(_)) => Ret::Done,
             _ => return Ok((self.completed(op, datum)?, Ret::Done)),
         };
         Ok((op, ret))
     }
 
-    /// Returns an operation without a result as its completion repeats it.
+    /// Returns an operation that has no result, as repeated by its completion.
     fn completed(self, op: Op, datum: Datum<'_>) -> Result<Op, Misfit> {
         if let Op::Add { value, .. } | Op::Remove { value, .. } | Op::Append { value, .. } = op {
             // Other tools may complete these with a status.
@@ -391,7 +394,8 @@ impl Context<'_> {
         (Op::ReadAll { keys }, Ret::Map(held))
     }
 
-    /// Returns what a `read-all` read, in the order of its keys. A key that the result lacks was read as nil.
+    /// Returns the result of a `read-all` in the order of its keys. A key that is missing from the result was read as
+    /// nil.
     fn read_all(self, keys: &[Key], datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
         let held = match self.pairs(datum) {
             Ok(held) if keys.iter().eq(held.iter().map(|(key, _)| key)) => return Ok(held),
@@ -423,7 +427,8 @@ impl Context<'_> {
         let what = "the steps that were invoked, with what they read";
         let malformed = self.malformed(what, datum)?;
         let has_reads = invoked.iter().any(|step| matches!(step, Mop::Read { .. }));
-        // Steps that the client added are not the server's fault, and a wrong result needs a read to show in.
+        // Extra steps are the client's error, not the server's, and a malformed result can only be represented in a
+        // read.
         let has_more_steps = matches!(datum, Datum::List(steps) if steps.count() > invoked.len());
         if has_more_steps || !(has_reads || matches!(datum, Datum::Nil)) {
             return Err(Misfit::expected("value", what, datum));
@@ -460,7 +465,7 @@ impl Context<'_> {
                 if discriminant(&step) != discriminant(asked) || step.key() != asked.key() {
                     return Ok(None);
                 }
-                // What is written may be known with the result only.
+                // The written value may be known only at completion.
                 Arc::make_mut(&mut ops)[seen.len()] = step;
             }
             seen.push(found);
@@ -497,7 +502,7 @@ impl Context<'_> {
         })
     }
 
-    /// Returns what registers hold, from a map or a list of pairs.
+    /// Parses register values from a map or a list of pairs.
     fn pairs(self, datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
         let pair = |on, held: Datum<'_>| Ok((self.key(on)?, held.to_value()));
         if let Datum::Map(mut parts) = datum {
@@ -522,7 +527,7 @@ impl Context<'_> {
         }
     }
 
-    /// Returns the value that stands for a result of the wrong shape.
+    /// Returns the value that represents a result of the wrong shape.
     fn malformed(self, expected: &str, datum: Datum<'_>) -> Result<Value, Misfit> {
         if self.is_strict {
             return Err(Misfit::expected("value", expected, datum));
@@ -546,9 +551,9 @@ impl Context<'_> {
 
 const STEPS: &str = "steps as [\"r\", key, null], [\"w\", key, value] or [\"append\", key, number]";
 const RECORDS: &str = "[[offset, number], ...]";
-const PAIRS: &str = "[[key, value], ...], a pair for each key that was asked for";
+const PAIRS: &str = "[[key, value], ...], one pair for each requested key";
 
-/// Each item of a list or set.
+/// Parses each item of a list or set.
 fn list<'t, T>(
     datum: Datum<'t>,
     what: &str,
@@ -560,7 +565,7 @@ fn list<'t, T>(
     }
 }
 
-/// Returns the element that an `add`, `remove` or `append` names.
+/// Parses the argument of an `add`, `remove` or `append`.
 #[inline]
 fn added(datum: Datum<'_>) -> Result<i64, Misfit> {
     match datum {
@@ -578,9 +583,9 @@ fn integer(datum: Datum<'_>) -> Result<i64, Misfit> {
                 .bytes()
                 .all(|byte| byte.is_ascii_digit() || byte == b'-') =>
         {
-            "a whole number of 64 bits with sign, so at most 9223372036854775807"
+            "a signed 64-bit integer, so at most 9223372036854775807"
         }
-        _ => "a whole number",
+        _ => "an integer",
     };
     Err(Misfit::expected("value", what, datum))
 }
@@ -597,18 +602,18 @@ fn other_key(datum: Datum<'_>) -> Result<Key, Misfit> {
     match datum {
         Datum::Nil => Ok(SINGLE_KEY),
         Datum::Text(text) => Ok(Key::from(text)),
-        // A large number is its digits, as it is where it names an entry of a JSON object.
+        // Represent a large number by its digits, to match the same number as a JSON object key.
         Datum::Word(word) => Ok(canonical_number(word).as_deref().unwrap_or(word).into()),
         _ => match datum.to_value() {
             Value::Text(data) if !matches!(datum, Datum::Other(_)) => Ok(Key::Text(data)),
             _ => Err(Misfit::expected(
                 "key",
-                "a whole number, a text or a collection",
+                "an integer, a string or a collection",
                 datum,
             )),
         },
     }
 }
 
-/// What a register holds, in words.
-pub const VALUE: &str = "a whole number of 64 bits, a text or null";
+/// Describes the valid values of a register, for error messages.
+pub const VALUE: &str = "a 64-bit integer, a string or null";

@@ -1,11 +1,12 @@
 //! Decides whether the pair in `:enqueue [0 1]` is an independent key with a value, or the value itself.
 //!
-//! Only the operations that observe an object can tell: under independent keys they are invoked with `[key nil]`, otherwise
-//! with nil. Until one of them does, a pair counts as a key with a value, and the other reading is kept here.
+//! Only the operations that observe an object can decide this: with independent keys they are invoked with `[key nil]`,
+//! and otherwise with nil. Until such an operation appears, a pair is treated as a key with a value, and the
+//! alternative interpretation is stored here.
 
 use crate::{Event, Op};
 
-/// Operations that observe one another.
+/// A group of operations that observe each other's effects.
 #[derive(Clone, Copy)]
 pub enum Family {
     Queues,
@@ -49,12 +50,12 @@ impl Pairs {
         !self.0[family as usize].has_keyed_observer
     }
 
-    /// Records the other reading of the event at `position`.
+    /// Records the alternative interpretation of the event at `position`.
     pub fn add(&mut self, family: Family, position: usize, op: Op) {
         self.0[family as usize].alternatives.push((position, op));
     }
 
-    /// Returns the other reading of a recent event.
+    /// Returns the alternative interpretation of a recent event.
     pub fn get_mut(&mut self, family: Family, position: usize) -> Option<&mut Op> {
         let alternatives = &mut self.0[family as usize].alternatives;
         let at = alternatives.binary_search_by_key(&position, |(at, _)| *at);
@@ -68,7 +69,7 @@ impl Pairs {
         };
     }
 
-    /// Returns whether this means that a register holds pairs.
+    /// Records an observer without a key, and returns whether this implies that a register holds pairs.
     pub fn saw_keyless_observer(&mut self, family: Family) -> bool {
         let evidence = &mut self.0[family as usize];
         evidence.has_keyless_observer = true;
@@ -83,7 +84,7 @@ impl Pairs {
             .any(|evidence| !evidence.has_keyless_observer && !evidence.alternatives.is_empty())
     }
 
-    /// Gives `events`, which begin at position `first`, their final reading.
+    /// Applies the final interpretation to `events`, which begin at position `first`.
     pub fn settle(&mut self, events: &mut [Event], first: usize) {
         for evidence in &mut self.0 {
             let count = evidence

@@ -1,8 +1,8 @@
-//! Decides which objects are lists or sets and which are registers, and gives each read the kind of its object.
+//! Decides which objects are lists or sets and which are registers, and converts each read to match its object.
 //!
-//! While a file is parsed, a result of `read` counts as what it looks like. Afterwards the whole history and the
-//! [expected shape](super::expected) decide. A result that does not fit its object is the server's wrong answer: it becomes a
-//! value that nobody wrote, which checks report as a violation.
+//! During parsing, each `read` is classified by the shape of its result. Afterwards, the whole history and the
+//! [expected shape](super::expected) decide. A result that does not match its object is a wrong response from the
+//! server. It is converted to a value that was never written, which checkers report as a violation.
 
 use super::datum::malformed;
 use super::expected::Shape;
@@ -11,15 +11,15 @@ use crate::history::{IGNORED_NIL_READ, Operation};
 use crate::{History, Key, Mop, Op, Phase, Reason, Ret, Seen, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-/// What was noticed during parsing. Most histories turn out to need no second pass.
+/// Facts collected during parsing. For most histories they show that no second pass is needed.
 #[derive(Default)]
 pub struct Shapes {
     pub expected: Shape,
-    /// What a `read` of each object turned out to be, where it returned more than a single value.
+    /// The actual operation of each object's `read`, if it returned more than a single value.
     pub reads: FxHashMap<Key, Op>,
-    /// Registers to which a collection was written: a collection that is read there is a single value.
+    /// Registers to which a collection was written. A collection read from them is a single value.
     pub hold_collections: FxHashSet<Key>,
-    /// Some `add` was called `broadcast`, so it was not for a counter.
+    /// Whether some `add` was named `broadcast`, which rules out a counter.
     pub has_broadcasts: bool,
     pub has_transfers: bool,
     has_reads: bool,
@@ -30,7 +30,7 @@ pub struct Shapes {
 }
 
 impl Shapes {
-    /// Takes note of an invocation.
+    /// Records an invocation.
     #[inline]
     pub fn invoked(&mut self, op: &Op) {
         match op {
@@ -55,7 +55,7 @@ impl Shapes {
         }
     }
 
-    /// Takes note of what the steps of a transaction returned.
+    /// Records the results of a transaction's steps.
     pub fn committed(&mut self, seen: &[Seen]) {
         for seen in seen {
             match seen {
@@ -153,7 +153,7 @@ impl Shapes {
                     Op::Read { key: key.clone() },
                     Some(Ret::Value(as_value(items))),
                 ),
-                // A read without a result is like the other reads of all accounts.
+                // A read without a result is assumed to be like the other reads of all accounts.
                 (_, Op::Read { .. }, None) if !usage.is_register() => match (read_as, all_accounts)
                 {
                     (Some(all @ Op::ReadAll { .. }), _) => (all.clone(), None),
@@ -170,7 +170,7 @@ impl Shapes {
         changes
     }
 
-    /// Classifies an object. `is_misread`: some `read` of it returned a collection.
+    /// Classifies an object. `is_misread` is true if some `read` of it returned a collection.
     fn kind(&self, usage: &Usage, is_misread: bool, overall: &Overall) -> Kind {
         let is_list = usage.listed || usage.appended || (usage.added && self.has_broadcasts);
         if usage.replaced || (usage.written && (usage.appended || usage.has_scalars())) {
@@ -199,7 +199,7 @@ impl Shapes {
         } else if usage.has_scalars() {
             (usage.appended && usage.listed) || (usage.added && self.has_broadcasts)
         } else {
-            // Where nothing but lists was ever read, an object without any result is like the others.
+            // If only lists were ever read, assume that an object without any result is a list too.
             let only_lists = (!self.reads.is_empty() || overall.usage.appended)
                 && !overall.has_maps
                 && !overall.usage.has_scalars()
@@ -209,7 +209,7 @@ impl Shapes {
         if is_list { Kind::List } else { Kind::Unclear }
     }
 
-    /// Gives the reads in transactions the kind of their keys.
+    /// Converts the reads in transactions to match the types of their keys.
     fn settle_steps(&self, history: &mut History) {
         let (mut written, mut appended) = (FxHashSet::default(), FxHashSet::default());
         for event in history
@@ -267,11 +267,11 @@ enum Kind {
     List,
     /// A register or a counter.
     Register,
-    /// Each read stays what it looks like.
+    /// The type is unclear, so each read keeps the type of its result.
     Unclear,
 }
 
-/// What was done to an object.
+/// The kinds of operation that were applied to an object.
 #[derive(Clone, Copy, Default)]
 struct Usage {
     written: bool,
@@ -287,13 +287,13 @@ struct Usage {
     read_others: bool,
 }
 
-/// What holds for the history as a whole.
+/// Facts about the whole history.
 struct Overall {
     usage: Usage,
-    /// Some object that is written is read as a list.
+    /// Whether some object is written and also read as a list.
     writes_add: bool,
     has_maps: bool,
-    /// The file has no header. Files with a header call the read of a list `list`.
+    /// Whether the file has no header. Files with a header always use `list` to read a list.
     is_foreign: bool,
 }
 
@@ -354,13 +354,13 @@ fn as_value(items: &[i64]) -> Value {
     Value::from_edn(&format!("[{}]", items.join(" ")))
 }
 
-/// What becomes of a read of a single value that returned nil.
+/// How to treat a single-value read that returned nil.
 #[derive(Clone, Copy)]
 pub enum NilPolicy {
     Keep,
-    /// It fails, as in Knossos.
+    /// Treat it as failed, as Knossos does.
     Ignore,
-    /// It read 0: nothing was added to the counter yet.
+    /// Treat it as a read of 0 from a counter that has no adds yet.
     Zero,
 }
 
@@ -380,6 +380,6 @@ impl NilPolicy {
                 count += 1;
             }
         }
-        (count > 0 && matches!(self, NilPolicy::Ignore)).then(|| format!("a read of nil counts as a read of nothing known, as in Knossos: {count} left out; --nil-reads seen judges them"))
+        (count > 0 && matches!(self, NilPolicy::Ignore)).then(|| format!("reads that returned nil were ignored, as in Knossos ({count} in total); --nil-reads seen checks them"))
     }
 }

@@ -1,8 +1,8 @@
-//! Transactions of sessions, in the texts of Plume and of AWDIT's tests.
+//! Reads the session-based transaction formats of Plume and of AWDIT's tests.
 //!
-//! They tell which transaction of a session came after which, but nothing of time: [`History::sessions_only`]
-//! says so. The events stand there as if the first transactions of all sessions were concurrent, then the
-//! second ones, and so on.
+//! These formats record the order of transactions within each session but no real-time order, which is indicated by
+//! [`History::sessions_only`]. Events are arranged as if the first transactions of all sessions were concurrent, then
+//! the second ones, and so on.
 
 use super::source::{Next, ReadError, Source};
 use crate::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
@@ -10,38 +10,38 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use std::io::BufRead;
 use std::ops::Range;
 
-/// Between events; these files tell no time.
+/// Synthetic interval between events, since these formats have no timestamps.
 const STEP: u64 = 1_000_000;
 
-/// All that such a file says, in 16 bytes a line.
+/// A compact representation of a whole file, using 16 bytes per line.
 #[derive(Default)]
 pub struct Table {
     steps: Vec<Step>,
-    /// In the end by round, then by session.
+    /// The committed transactions. Once parsing finishes, they are sorted by round and then by session.
     pub transactions: Vec<Transaction>,
-    /// How many transactions each session has.
+    /// Number of transactions in each session.
     pub lengths: Vec<u32>,
-    /// Writes that did not happen.
+    /// The writes of aborted transactions.
     pub aborted: Vec<Step>,
     pub keys: Vec<i64>,
     key_numbers: FxHashMap<i64, u32>,
-    /// A read of 0, where nobody wrote 0, saw nothing.
+    /// Whether a read of 0 means nil if 0 was never written to the key.
     pub zero_is_nil: bool,
     pub truncated: bool,
 }
 
 #[derive(Clone, Copy)]
 pub struct Step {
-    /// Its place in [`Table::keys`].
+    /// An index into [`Table::keys`].
     pub key: u32,
     pub value: i64,
-    /// Twice the number of its transaction in the order of the file, and 1 more if it writes.
+    /// Twice the transaction's number in file order, plus 1 if the step is a write.
     tag: u32,
 }
 
 pub struct Transaction {
     pub session: u32,
-    /// Its place in its session.
+    /// The transaction's position within its session.
     round: u32,
     steps: Range<u32>,
 }
@@ -66,7 +66,7 @@ impl Table {
         self.transactions.len() as u32 - 1
     }
 
-    /// Without a transaction: it was aborted.
+    /// Adds a step. `transaction` is `None` if the transaction was aborted.
     fn add(&mut self, transaction: Option<u32>, is_write: bool, key: i64, value: i64) {
         let key = *self.key_numbers.entry(key).or_insert_with(|| {
             self.keys.push(key);
@@ -113,12 +113,12 @@ impl Table {
         &self.steps[transaction.steps.start as usize..transaction.steps.end as usize]
     }
 
-    /// The first transactions of all sessions, then the second ones, and so on.
+    /// Groups the transactions into rounds: the first of each session, then the second of each, and so on.
     pub fn rounds(&self) -> impl Iterator<Item = &[Transaction]> {
         self.transactions.chunk_by(|a, b| a.round == b.round)
     }
 
-    /// All sessions side by side, transaction by transaction.
+    /// Converts the table to a history in which the sessions run concurrently, round by round.
     pub fn history(&self) -> History {
         let zeros = self
             .steps
@@ -179,7 +179,7 @@ impl Table {
     }
 }
 
-/// Lines as `w(key,value,session,transaction)`. A transaction called -1 was aborted.
+/// Parses lines of the form `w(key,value,session,transaction)`. Transaction -1 means aborted.
 pub fn plume(input: impl BufRead, file: &str) -> Result<Table, ReadError> {
     let mut table = Table {
         zero_is_nil: true,
@@ -212,7 +212,7 @@ fn four_numbers(text: &str) -> Result<[i64; 4], &'static str> {
             *found = found.wrapping_mul(10).wrapping_add((byte & 0xf).into());
             end += 1;
         }
-        // Most are a few digits, and are read on the way to their comma.
+        // Short digit strings were already parsed while searching for the comma.
         if !is_plain || !(1..=18).contains(&(end - start)) {
             *found = number(text.get(start..end).unwrap_or_default(), EXPECTED_PLUME)?;
         }
@@ -223,7 +223,7 @@ fn four_numbers(text: &str) -> Result<[i64; 4], &'static str> {
         .ok_or(EXPECTED_PLUME)
 }
 
-/// Lines as `w key value`, `-----` between transactions, `=====` between sessions.
+/// Parses lines of the form `w key value`, with `-----` between transactions and `=====` between sessions.
 pub fn awdit(input: impl BufRead, file: &str) -> Result<Table, ReadError> {
     let (mut table, mut session, mut transaction) = (Table::default(), 0, None);
     let truncated = lines(input, file, |text| {
@@ -246,24 +246,24 @@ pub fn awdit(input: impl BufRead, file: &str) -> Result<Table, ReadError> {
     Ok(table.finish(truncated))
 }
 
-const EXPECTED_PLUME: &str = "expected r(key,value,session,transaction) or w(...) of whole numbers";
+const EXPECTED_PLUME: &str = "expected r(key,value,session,transaction) or w(...) with integers";
 const EXPECTED_AWDIT: &str =
-    "expected `r key value` or `w key value` of whole numbers, ----- or =====";
+    "expected `r key value` or `w key value` with integers, ----- or =====";
 
-/// A whole number; what else stands there is against what was `expected`.
+/// Parses an integer. Returns `expected` as the error if `word` is not one.
 fn number(word: &str, expected: &'static str) -> Result<i64, &'static str> {
     let word = word.trim();
     let digits = word.strip_prefix('-').unwrap_or(word);
     match word.parse() {
         Ok(number) => Ok(number),
         Err(_) if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) => {
-            Err("a number beyond 64 bits with sign")
+            Err("the number does not fit in a signed 64-bit integer")
         }
         Err(_) => Err(expected),
     }
 }
 
-/// Hands over the lines that are not blank; tells whether the last one was cut.
+/// Calls `take` for each non-blank line, and returns whether the last line was truncated.
 fn lines(
     input: impl BufRead,
     file: &str,

@@ -1,17 +1,17 @@
-//! The text of a history, line by line or event by event, and where in it something is wrong.
+//! Splits the text of a history into lines or events, and tracks positions for error messages.
 
 use super::datum::Notation;
 use shakedown_text::input::not_utf8;
 use shakedown_text::shown;
 use std::io::{self, BufRead, Cursor, Read};
 
-/// A longer line is an error: no event needs it, and a file without line ends would fill the memory.
+/// Maximum length of a line or event in bytes. Without a limit, a file without newlines would exhaust memory.
 pub const LINE_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum length of an error message, which may quote a value of any size.
 const MAX_PROBLEM_CHARS: usize = 400;
 
-/// Why a history could not be read, and where.
+/// An error in reading a history, with its location.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("{file}: {source}")]
@@ -26,42 +26,42 @@ pub enum ReadError {
     },
 }
 
-/// What was found.
+/// The result of reading the next line or event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// All of it is there.
+    /// A complete line or event.
     Whole,
-    /// The text ends with it, perhaps in the middle.
+    /// The last line or event, which may be incomplete.
     Last,
     End,
-    /// The text ends where it should go on.
+    /// The input is truncated.
     Cut,
 }
 
 pub struct Source<'r> {
     input: Box<dyn BufRead + 'r>,
     file: String,
-    /// Where `text` begins, both counted from 1.
+    /// The 1-based line and column at which `text` begins.
     line: u64,
     column: usize,
-    /// What was found last.
+    /// The current line or event.
     text: Vec<u8>,
-    /// Set where events don't stand one a line.
+    /// The splitter for files that do not have one event per line.
     events: Option<Events>,
-    /// Of an event.
+    /// Maximum length of an event in bytes.
     bytes_max: usize,
 }
 
-/// Finds where events begin and end, in an array or over several lines.
+/// Finds the boundaries of events that are inside an array or span several lines.
 struct Events {
     notation: Notation,
-    /// The bracket that ends the list of all events.
+    /// The bracket that closes the enclosing list of events.
     around: Option<u8>,
     depth: usize,
     in_text: bool,
     in_remark: bool,
     escaped: bool,
-    /// Where the next byte stands.
+    /// The line and column of the next byte.
     line: u64,
     column: usize,
 }
@@ -77,14 +77,14 @@ static IS_SIGNIFICANT: [bool; 256] = {
     table
 };
 
-/// What becomes of a byte.
+/// The relation of a byte to the current event.
 enum Byte {
-    /// It belongs to no event.
+    /// The byte is not part of any event.
     Between,
     Inside,
-    /// The event ends with it.
+    /// The byte is the last one of the event.
     Last,
-    /// The event ended before it.
+    /// The event ended just before this byte.
     Behind,
 }
 
@@ -101,12 +101,12 @@ impl<'r> Source<'r> {
         }
     }
 
-    /// Which line of the file was found last, or began what was.
+    /// Returns the line number at which the current line or event begins.
     pub fn line(&self) -> u64 {
         self.line
     }
 
-    /// What was found last. `None`: the text ends in the middle of a letter.
+    /// Returns the current line or event, or `None` if it ends in the middle of a UTF-8 character.
     #[inline]
     pub fn text(&self) -> Result<Option<&str>, ReadError> {
         match str::from_utf8(&self.text) {
@@ -119,7 +119,7 @@ impl<'r> Source<'r> {
         }
     }
 
-    /// An error at an offset of what was found last.
+    /// Creates an error at a byte offset within the current line or event.
     pub fn error(&self, offset: usize, problem: impl Into<String>) -> ReadError {
         let before = &self.text[..offset.min(self.text.len())];
         let (line, column) = match before.iter().rposition(|byte| *byte == b'\n') {
@@ -137,7 +137,7 @@ impl<'r> Source<'r> {
         }
     }
 
-    /// A compressed file that was cut ends in the middle of a frame.
+    /// Converts an I/O error. An unexpected EOF means that a compressed file was truncated in the middle of a frame.
     fn failed(&self, error: io::Error) -> Result<Next, ReadError> {
         match error.kind() {
             io::ErrorKind::UnexpectedEof => Ok(Next::Cut),
@@ -148,16 +148,17 @@ impl<'r> Source<'r> {
         }
     }
 
-    /// Unless it is too long.
+    /// Returns `found`, or an error if the current line or event is too long.
     fn found(&self, found: Next) -> Result<Next, ReadError> {
         let most = LINE_BYTES_MAX >> 20;
-        match self.text.len() > self.bytes_max {
-            true => Err(self.error(0, format!("a line of more than {most} MiB is no event"))),
-            false => Ok(found),
+        if self.text.len() > self.bytes_max {
+            Err(self.error(0, format!("the line is longer than {most} MiB")))
+        } else {
+            Ok(found)
         }
     }
 
-    /// The next line with its end.
+    /// Reads the next line, including its terminator.
     pub fn next_line(&mut self) -> Result<Next, ReadError> {
         self.text.clear();
         loop {
@@ -180,20 +181,21 @@ impl<'r> Source<'r> {
             return Ok(Next::End);
         }
         self.line += 1;
-        self.found(match self.text.ends_with(b"\n") {
-            true => Next::Whole,
-            false => Next::Last,
+        self.found(if self.text.ends_with(b"\n") {
+            Next::Whole
+        } else {
+            Next::Last
         })
     }
 
-    /// Whether the text begins with a list of events.
+    /// Returns whether the input begins with a list of events.
     pub fn begins_with_a_list(&mut self) -> bool {
-        // An error comes again when it is read.
+        // An I/O error will recur on the next read.
         let beginning = self.input.fill_buf().unwrap_or_default();
         beginning.trim_ascii_start().starts_with(b"[")
     }
 
-    /// From here on events don't stand one a line, from the beginning of the line that was found last.
+    /// Switches from splitting by lines to splitting by brackets, starting again at the current line.
     pub fn expect_events(&mut self, notation: Notation) {
         let line = std::mem::take(&mut self.text);
         let input = std::mem::replace(&mut self.input, Box::new(io::empty()));
@@ -201,7 +203,7 @@ impl<'r> Source<'r> {
         self.input = Box::new(Cursor::new(line).chain(input));
     }
 
-    /// The next event, or the next line if events stand one a line.
+    /// Reads the next event, or the next line if the file has one event per line.
     pub fn next_event(&mut self) -> Result<Next, ReadError> {
         let Some(mut events) = self.events.take() else {
             return self.next_line();
@@ -250,7 +252,8 @@ impl Events {
         }
     }
 
-    /// Adds what belongs to the event. Tells how many bytes were used, where it begins, and whether it ended.
+    /// Appends the bytes of `part` that belong to the event. Returns the number of bytes consumed, the event's start
+    /// position, and whether it ended.
     fn take(&mut self, part: &[u8], event: &mut Vec<u8>) -> (usize, Option<(u64, usize)>, bool) {
         let mut start = None;
         let mut at = 0;
@@ -288,13 +291,13 @@ impl Events {
         (part.len(), start, false)
     }
 
-    /// `begun`: bytes of the event were found already.
+    /// Classifies a byte and updates the state. `begun` is true if the event already has some bytes.
     fn look(&mut self, byte: u8, begun: bool) -> Byte {
         let is_edn = self.notation == Notation::Edn;
         match byte {
             _ if self.in_remark => self.in_remark = byte != b'\n',
             _ if self.escaped => self.escaped = false,
-            // Also before a character of EDN, such as `\{`.
+            // A backslash also starts an EDN character literal, such as `\{`.
             b'\\' => self.escaped = true,
             b'"' => self.in_text = !self.in_text,
             _ if self.in_text => {}
@@ -324,9 +327,10 @@ impl Events {
             _ => {}
         }
         let is_space = byte == b',' || byte.is_ascii_whitespace();
-        match !begun && (is_space || self.in_remark) {
-            true => Byte::Between,
-            false => Byte::Inside,
+        if !begun && (is_space || self.in_remark) {
+            Byte::Between
+        } else {
+            Byte::Inside
         }
     }
 }
@@ -335,7 +339,7 @@ impl Events {
 mod tests {
     use super::*;
 
-    /// The events with their places, and how the text ended.
+    /// Returns the events with their positions, and how the input ended.
     fn all(text: &str, buffer: usize, notation: Notation) -> (Vec<String>, Next) {
         let input = io::BufReader::with_capacity(buffer, text.as_bytes());
         let mut source = Source::new(input, "h");
@@ -397,6 +401,6 @@ mod tests {
         source.expect_events(Notation::Json);
         source.bytes_max = 10_000;
         let error = source.next_event().unwrap_err().to_string();
-        assert_eq!(error, "h:1:2: a line of more than 64 MiB is no event");
+        assert_eq!(error, "h:1:2: the line is longer than 64 MiB");
     }
 }

@@ -8,7 +8,7 @@ fn read_as(format: Format, text: &str) -> Result<History, String> {
     };
     match read(text.as_bytes(), "h", options) {
         Ok(reading) => {
-            // Whatever is read is a history.
+            // Every accepted input must be a well-formed history.
             reading
                 .history
                 .operations()
@@ -23,7 +23,7 @@ fn edn(text: &str) -> History {
     read_as(Format::JepsenEdn, text).unwrap()
 }
 
-/// One line an event, short enough to be compared.
+/// Formats each event as a short line for comparison.
 fn shown(events: &[Event]) -> Vec<String> {
     let line = |event: &Event| {
         let phase = match &event.phase {
@@ -208,7 +208,7 @@ fn what_a_drain_did_not_find_is_lost() {
     };
     assert_eq!(judged("[7 8]"), Validity::Valid);
     assert_eq!(judged("[8]"), Validity::Invalid);
-    // 8 came while the drain was under way: it may still be there.
+    // 8 was enqueued during the drain, so it may still be in the queue.
     assert_eq!(judged("[7]"), Validity::Unknown);
 }
 
@@ -231,14 +231,17 @@ fn what_edn_has_besides_is_passed_over_or_kept_as_text() {
 fn errors_in_edn_name_their_place() {
     let invoke = "{:process 0 :type :invoke :f :write :value 1}\n";
     for (text, expected) in [
-        ("]", "h:2:1: a ] that nothing opened"),
-        ("{:process 0 :type [1 2)}", "h:2:23: a ); expected ]"),
-        ("{:process}", "h:2:10: a map whose last name has no value"),
+        ("]", "h:2:1: unmatched ]"),
+        (
+            "{:process 0 :type [1 2)}",
+            "h:2:23: unexpected ); expected ]",
+        ),
+        ("{:process}", "h:2:10: the last key of the map has no value"),
         (
             "{:process 7 :type :invoke :f :fly}",
             "h:2:27: unknown operation :fly; expected read, write, cas, append, list, delete, concat, add, remove, enqueue, dequeue, drain, push, pop, acquire, release, generate, send, poll, assign, subscribe, insert, publish, watch, transfer, read-all or txn",
         ),
-        ("42", "h:2:1: an event is a map, not 42"),
+        ("42", "h:2:1: an event must be a map, not 42"),
         (
             "{:f :read :type :ok}",
             "h:2:1: field \"process\" is missing",
@@ -249,14 +252,14 @@ fn errors_in_edn_name_their_place() {
         ),
         (
             "{:process 0 :type :invoke :f :read}",
-            "h:2:2: process 0 invokes read while its write (index 0) is still open; after an unknown outcome a client goes on as a new process",
+            "h:2:2: process 0 invokes read while its write (index 0) is still open; after an unknown outcome a client must continue as a new process",
         ),
         (
             "{:process 1, :type :invoke, :f :cas, :value [1]}",
             "h:2:38: field \"value\" is [1]; expected [from, to]",
         ),
-        ("\"\\q\"", "h:2:2: a text with an unknown escape"),
-        ("#", "h:2:1: a # without a tag"),
+        ("\"\\q\"", "h:2:2: invalid escape sequence in a string"),
+        ("#", "h:2:1: expected a tag after #"),
     ] {
         let error = read_as(Format::JepsenEdn, &format!("{invoke}{text}\n")).unwrap_err();
         assert_eq!(error, expected, "{text}");
@@ -340,7 +343,7 @@ INFO  jepsen.util - 5\t:fail\t:write\t3\t:refused
         ),
         (
             "INFO  jepsen.util - 0\t:invoke\tread\tnil\n",
-            "h:1:31: an event without an operation",
+            "h:1:31: the event has no operation",
         ),
     ] {
         let error = read_as(Format::PorcupineLog, line).unwrap_err();
@@ -499,15 +502,15 @@ fn what_is_misspelt_or_out_of_order_in_edn_is_refused() {
     for (text, expected) in [
         (
             "{:process 0 :type :invoke :f :write :val 3}",
-            "h:1:1: field \"value\" is missing; there is \"val\", which is not known",
+            "h:1:1: field \"value\" is missing; found the unknown field \"val\" instead",
         ),
         (
             "{:process 0 :type :invoke :function :write :value 3}",
-            "h:1:1: field \"f\" is missing; there is \"function\", which is not known",
+            "h:1:1: field \"f\" is missing; found the unknown field \"function\" instead",
         ),
         (
             "{:process 0 :type :invoke :f :write :value 3 :index 4} {:process 0 :type :ok :f :write :value 3 :index 4}",
-            "h:1:97: index 4 after index 4: lines are doubled or out of order",
+            "h:1:97: index 4 after index 4: lines are duplicated or out of order",
         ),
         (
             "{:process 0 :type :invoke :f :read :time 90} {:process 1 :type :invoke :f :read :time 20}",
@@ -522,7 +525,7 @@ fn what_is_misspelt_or_out_of_order_in_edn_is_refused() {
         .unwrap()
         .notes;
     assert!(
-        noted[0].ends_with("left out: \"node\" (line 1)"),
+        noted[0].ends_with("ignored unknown fields: \"node\" (line 1)"),
         "{noted:?}"
     );
 }
@@ -555,7 +558,9 @@ fn the_log_of_a_jepsen_run_is_read_as_it_is_written_today() {
     let reason = Reason::new("indeterminate: [11600] it's shutting down");
     assert_eq!(reading.history.events[1].phase, Phase::Info(reason));
     let silent = read(&line("08:09,100", "core: Running test")).unwrap();
-    assert!(silent.notes[0].starts_with("none of its 1 lines tells of an operation"));
+    assert!(
+        silent.notes[0].starts_with("no operation was found up to the end of the file (line 1)")
+    );
 }
 
 #[test]
@@ -593,13 +598,16 @@ fn numbers_of_transactions_have_64_bits_with_sign() {
         (Format::Awdit, "w 1 18446744073709551615\n"),
     ] {
         let error = read_as(format, text).unwrap_err();
-        assert_eq!(error, "h:1:1: a number beyond 64 bits with sign");
+        assert_eq!(
+            error,
+            "h:1:1: the number does not fit in a signed 64-bit integer"
+        );
     }
 }
 
 #[test]
 fn a_converted_history_still_tells_sessions_only() {
-    // The read began when the first write had long been replaced, as the events stand; nobody knows whether it did.
+    // In event order, the read begins long after the first write was overwritten, but the real order is unknown.
     let stale = [
         (
             Format::Plume,
@@ -624,7 +632,7 @@ fn a_converted_history_still_tells_sessions_only() {
             }
             let file = writer.into_inner().unwrap();
             let converted = read(&file[..], "h", Options::default()).unwrap();
-            assert!(converted.notes[0].starts_with(&format!("{format} tells the order")));
+            assert!(converted.notes[0].starts_with(&format!("{format} records only the order")));
             let mut expected = history.clone();
             expected.header = Some(header);
             assert_eq!(converted.history, expected);
@@ -635,7 +643,7 @@ fn a_converted_history_still_tells_sessions_only() {
                 verdicts["rw-register"].valid
             };
             assert_eq!(valid(&converted.history), Validity::Valid);
-            // In a history that tells time the same events are wrong.
+            // The same events are invalid in a history with a real-time order.
             let timed = History {
                 sessions_only: false,
                 ..converted.history

@@ -1,35 +1,37 @@
-//! Whether events stand in the order in which they happened.
+//! Validates that events are in chronological order.
 //!
-//! The order of the lines is what is judged. Time may go back in it for three reasons:
+//! Checkers use the order of the lines. Timestamps may decrease along it for three reasons:
 //!
-//! | reason | how it shows | |
+//! | reason | symptom | result |
 //! |---|---|---|
-//! | a thread took the time long before it got to write | its next event is later than all that stood before this one | accepted |
-//! | the clock was set back | an operation ends before it began | accepted |
-//! | logs of several clients were joined | neither; or no process before the step appears behind it | refused |
+//! | a thread read the clock long before it wrote its line | its next event is later than everything before this one | accepted |
+//! | the clock was set back | an operation completes before it began | accepted |
+//! | logs of several clients were concatenated | neither of the above, or no earlier process appears after the jump | rejected |
 
 use super::line::{Line, Who};
 use crate::ProcessId;
 use crate::history::structure::ByProcess;
 
-/// A step back that is no longer than this, nor than this part of the time since the first event, needs no reason.
+/// Backward jumps of up to this many nanoseconds are always accepted, provided that they are also small relative to the
+/// elapsed time.
 const CROSSING_MAX: u64 = 10_000_000;
+/// A backward jump is small if it is at most the time since the first event divided by this.
 const CROSSING_PART: u64 = 100;
 
-/// The times of events as they pass by, in nanoseconds.
+/// Tracks the timestamps of a sequence of events, in nanoseconds.
 #[derive(Debug, Default)]
 pub struct Times {
-    /// They are dates, and one logger wrote all lines as they came.
+    /// Whether the timestamps are wall-clock dates from a single logger that wrote all lines in order.
     logged: bool,
     first: Option<u64>,
     latest: u64,
-    /// How far the clock was set back, and in which line first.
+    /// The total amount by which the clock was set back, and the line where that first happened.
     set_back: Option<(u64, u64)>,
     events: u64,
     last: ByProcess<Last>,
-    /// Steps back behind which no earlier process has appeared yet, each with the number of its event.
+    /// Backward jumps after which no earlier process has appeared yet, each with its event number.
     joints: Vec<(u64, Backwards)>,
-    /// The first of them that was shown to be no thread that wrote late.
+    /// The first of these jumps that a delayed thread cannot explain.
     joined: Option<Backwards>,
 }
 
@@ -38,14 +40,14 @@ pub struct Times {
 struct Last {
     event: u64,
     time: u64,
-    /// Of all events up to it.
+    /// The latest time among all events up to this one.
     latest: u64,
 }
 
-/// A time that goes back.
+/// A backward jump in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "time goes back from {from} to {to}: events must stand in the order in which they happened; if logs of several clients were joined, sort their lines by time"
+    "time goes back from {from} to {to}: events must be in chronological order; if logs of several clients were concatenated, sort their lines by time"
 )]
 pub struct Backwards {
     pub line: u64,
@@ -61,17 +63,18 @@ impl Times {
         }
     }
 
-    /// The time that the last event counts for, which is never before that of another.
+    /// Returns the effective time of the last event, which never decreases.
     pub fn latest(&self) -> u64 {
         self.latest - self.first.filter(|_| self.logged).unwrap_or(0)
     }
 
-    /// Takes in the next event, which stands in line `number`. One without a time is a `step` after the last.
+    /// Records the next event, which is on line `number`. An event without a time is placed `step` after the previous
+    /// one.
     #[inline]
     pub fn take(&mut self, line: &Line<'_>, number: u64, step: u64) -> Result<(), Backwards> {
         let time = match line.time {
             None => self.latest.saturating_add(step),
-            // Where events are numbered their order is certain.
+            // Explicit indices make the order certain.
             Some(time) if line.index.is_some() => time,
             Some(time) => self.follow(line, number, time)?,
         };
@@ -79,7 +82,7 @@ impl Times {
         Ok(())
     }
 
-    /// The time of an event by a clock that was never set back.
+    /// Returns an event's time, corrected for the clock being set back.
     fn follow(&mut self, line: &Line<'_>, number: u64, written: u64) -> Result<u64, Backwards> {
         let shift = self.set_back.map_or(0, |(by, _)| by);
         let mut time = written.saturating_add(shift);
@@ -128,7 +131,8 @@ impl Times {
         Ok(time)
     }
 
-    /// In the end: where the whole log of some clients follows that of others, though it began before that ended.
+    /// Returns the jump at which one log was appended to another that overlaps it in time. Call this after the last
+    /// event.
     pub fn joint(&self) -> Option<Backwards> {
         self.joined
             .or(self.joints.first().map(|(_, backwards)| *backwards))
@@ -137,7 +141,7 @@ impl Times {
     pub fn note(&self) -> Option<String> {
         let (_, line) = self.set_back?;
         Some(format!(
-            "the clock was set back at line {line}; the order of the lines is judged"
+            "the clock was set back at line {line}; the order of the lines is used instead of the timestamps"
         ))
     }
 }

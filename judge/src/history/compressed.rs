@@ -1,21 +1,21 @@
-//! History files compressed by zstd.
+//! Writes zstd-compressed history files.
 //!
-//! They are written in frames of about a megabyte, so that a cut file keeps everything up to its last whole
-//! frame, and `zstdcat` reads them like any other.
+//! The output consists of frames of about one megabyte, so a truncated file remains readable up to its last complete
+//! frame. `zstdcat` reads it like any other zstd file.
 
 use std::io::{self, Write};
 
-/// Bytes of text that go into one frame.
+/// Number of uncompressed bytes per frame.
 const FRAME_BYTES: usize = 1 << 20;
 
-/// The level at which histories are as small as they get without costing time.
+/// The zstd level. Higher levels cost time without making histories much smaller.
 const LEVEL: i32 = 1;
 
-/// The text of a file, whether it is compressed or not.
+/// A reader for a text file that may be compressed.
 #[deprecated(note = "use text::input::Text, which reads other encodings as well")]
 pub type Text<R> = shakedown_text::input::Text<R>;
 
-/// Compresses what is written to it, frame by frame. [`flush`](Write::flush) ends a frame.
+/// A writer that compresses its input frame by frame. [`flush`](Write::flush) ends a frame.
 #[derive(Debug)]
 pub struct Frames<W: Write> {
     out: W,
@@ -30,7 +30,7 @@ impl<W: Write> Frames<W> {
         }
     }
 
-    /// Ends the last frame and gives the file back.
+    /// Ends the last frame and returns the underlying writer.
     pub fn into_inner(mut self) -> io::Result<W> {
         self.flush()?;
         Ok(self.out)

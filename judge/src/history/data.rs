@@ -22,7 +22,7 @@ const MAX_INTEGER_DIGITS: usize = 28;
 const MAX_EXPONENT: u32 = 400;
 
 impl Value {
-    /// Returns the value that a piece of canonical EDN stands for.
+    /// Converts canonical EDN to a value.
     pub(crate) fn from_edn(canonical: &str) -> Self {
         match canonical.parse() {
             Ok(number) => Value::Int(number),
@@ -119,7 +119,7 @@ impl Key {
     }
 }
 
-/// Returns the one spelling of a JSON or EDN number: no exponent, no suffix and no needless zeros.
+/// Returns the canonical spelling of a JSON or EDN number: no exponent, no suffix and no redundant zeros.
 pub(crate) fn canonical_number(text: &str) -> Option<String> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let unsigned = unsigned.strip_suffix(['N', 'M']).unwrap_or(unsigned);

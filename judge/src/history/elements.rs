@@ -15,7 +15,7 @@ use std::sync::{LazyLock, PoisonError, RwLock, RwLockReadGuard};
 const FIRST_ID: i64 = -7_391_846_250_000_000_000;
 const MAX_IDS: i64 = 1_000_000_000;
 
-/// How every id begins in decimal, and its full length.
+/// The decimal prefix that all ids share. `ID_LENGTH` is their full length.
 const ID_PREFIX: &str = "-7391846250";
 const ID_LENGTH: usize = 20;
 
@@ -32,7 +32,7 @@ fn table() -> RwLockReadGuard<'static, Table> {
     TABLE.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the element that stands for a value.
+/// Returns the element that represents a value, interning it if necessary.
 #[cfg(feature = "formats")]
 pub(crate) fn intern(value: Value) -> i64 {
     if let Value::Int(number) = value {
@@ -46,13 +46,13 @@ pub(crate) fn intern(value: Value) -> i64 {
     })
 }
 
-/// Returns whether an element stands for another value, so that it must not be used as a number.
+/// Returns whether an element is an interned id, which must not be used as a number.
 #[inline]
 pub(crate) fn is_interned(element: i64) -> bool {
     (FIRST_ID - MAX_IDS + 1..=FIRST_ID).contains(&element)
 }
 
-/// Returns the value that an element stands for.
+/// Returns the value that an element represents.
 #[inline]
 pub(crate) fn value(element: i64) -> Value {
     let interned = || table().values.get((FIRST_ID - element) as usize).cloned();

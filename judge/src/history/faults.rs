@@ -1,53 +1,52 @@
-//! The fault journal, `faults.jsonl`: one line per step of each fault.
+//! The fault journal, `faults.jsonl`, which has one line for each step of each fault.
 //!
-//! The line with step `intend` is on disk before anything is broken, so whoever finds the file after
-//! a crash knows what may still have to be undone. A fault's life is
-//! `intend -> effective -> heal -> healed`, or `intend -> failed`; `effective` carries the proof.
+//! The `intend` record is on disk before the fault is injected, so after a crash the journal shows what may still need
+//! to be undone. A fault goes through `intend -> effective -> heal -> healed`, or `intend -> failed`. The `effective`
+//! record carries the evidence that the fault took effect.
 
 use serde::{Deserialize, Serialize};
 
-/// The kind of the record of a server that ended by itself. It stands in the journal, but is no fault that
-/// was asked for.
+/// The `kind` of a record for a server that exited unexpectedly. It is in the journal, but is not an injected fault.
 pub const UNEXPECTED_EXIT: &str = "unexpected-exit";
 
-/// The kind of the record of a server that ended with its machine, or with what kept it there, without our doing.
+/// The `kind` of a record for a server that went down because its host or supervisor was lost unexpectedly.
 pub const HOST_LOST: &str = "host-lost";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
-    /// About to inject.
+    /// The fault is about to be injected.
     Intend,
-    /// Took effect, verified. Its time is the fault's `t0`.
+    /// The fault was verified to have taken effect. The time of this step is the fault's `t0`.
     Effective,
-    /// About to heal.
+    /// The fault is about to be healed.
     Heal,
-    /// Healed, verified.
+    /// The fault was verified to be healed.
     Healed,
-    /// Could not be injected, had no effect, or could not be healed: `error` says which.
+    /// The fault could not be injected, had no effect, or could not be healed. `error` has the details.
     Failed,
 }
 
-/// What a kind of fault does, as far as those who judge and draw a run must know: they know no kind by its name, so
-/// that one can be added without them.
+/// The properties of a kind of fault that checkers and reports need. They use these instead of the fault's name, so
+/// adding a fault does not require changing them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FaultTraits {
-    /// In pictures.
+    /// The fault's color in plots.
     pub color: FaultColor,
-    /// It ends servers: their exits are no crashes.
+    /// Whether the fault terminates servers, so that their exits do not count as crashes.
     #[serde(skip_serializing_if = "is_false")]
     pub ends_servers: bool,
-    /// It keeps a server away for long: in which way that one came back is told in any case.
+    /// Whether the fault keeps a server out for a long time, so that reports always show how it caught up.
     #[serde(skip_serializing_if = "is_false")]
     pub keeps_away: bool,
-    /// The log can't bring the server back: it must be sent an image.
+    /// Whether the server cannot catch up from the log and must be sent a snapshot.
     #[serde(skip_serializing_if = "is_false")]
     pub forces_image: bool,
-    /// The server starts with nothing, and its counters with it.
+    /// Whether the server restarts with an empty data directory, which also resets its counters.
     #[serde(skip_serializing_if = "is_false")]
     pub removes_data: bool,
-    /// It takes back the newest of what was acknowledged: as much as the archive was behind.
+    /// Whether the fault rolls back the most recent acknowledged writes, by as much as the archive lagged.
     #[serde(skip_serializing_if = "is_false")]
     pub takes_back: bool,
 }
@@ -62,14 +61,14 @@ pub enum FaultColor {
     Blue,
     Green,
     Ink,
-    /// Of any that has none, or one that is known later only.
+    /// The fallback for faults without a color, and for colors added by later versions.
     #[default]
     #[serde(other)]
     Muted,
 }
 
 impl FaultTraits {
-    /// Of the kinds whose records did not say yet.
+    /// Derives the traits from the fault's name, for records written before traits were stored.
     pub fn of_old_record(kind: &str, variant: &str) -> Self {
         use FaultColor::*;
         let color = match kind {
@@ -97,36 +96,36 @@ fn is_false(value: &bool) -> bool {
     !value
 }
 
-/// The error of a fault that was undone before it took effect, since its run was to end.
+/// The error of a fault that was cancelled before it took effect because the run was stopping.
 pub const RUN_STOPPED: &str = "the run was stopped";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultRecord {
-    /// Counts from 1 within a run; the same in all records of one fault.
+    /// The fault's 1-based number within the run. All records of one fault share it.
     pub fault: u32,
     pub step: Step,
     /// Nanoseconds since the start of the run.
     pub time: u64,
     /// Kebab-case kind: `kill`, `pause`, `partition`, `lag`.
     pub kind: String,
-    /// Of its kind, on `intend`; absent in records of before.
+    /// The traits of the fault's kind. Set on `intend`, and absent in records from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traits: Option<FaultTraits>,
     /// Variant within the kind, for example `majority-ring`, or empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub variant: String,
-    /// Names of the nodes that were hit.
+    /// The names of the targeted nodes.
     pub targets: Vec<String>,
-    /// The node that led when the fault was injected, if one was known.
+    /// The leader at the time of injection, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Whether the fault took the leader away from its majority (killed, paused or cut off), or left no
-    /// majority connected: the faults for which an RTO is due. Set on `effective`.
+    /// Whether the fault separated the leader from its majority by killing, pausing or partitioning it. `hit_majority`
+    /// is whether it left no majority connected. An RTO is measured for such faults. Both are set on `effective`.
     #[serde(default)]
     pub hit_leader: bool,
     #[serde(default)]
     pub hit_majority: bool,
-    /// What was observed that shows the step to be true, as `name: value` pairs.
+    /// The observations that verify this step, as `name: value` pairs.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     pub proof: serde_json::Map<String, serde_json::Value>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,7 +133,7 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
-    /// Of a server's end that nobody asked for; where `host`, with its machine and not by itself.
+    /// Creates the record of an unexpected server exit. `host` is true if the server went down with its host.
     pub fn of_exit(fault: u32, time: u64, node: String, host: bool, error: String) -> Self {
         Self {
             fault,
@@ -152,13 +151,13 @@ impl FaultRecord {
         }
     }
 
-    /// What its kind does, also where the record does not say.
+    /// Returns the traits of the fault's kind, deriving them from its name if the record lacks them.
     pub fn traits(&self) -> FaultTraits {
         self.traits
             .unwrap_or_else(|| FaultTraits::of_old_record(&self.kind, &self.variant))
     }
 
-    /// Whether it tells of a server's end that nobody asked for, and so of no fault.
+    /// Returns whether this records an unexpected server exit rather than a fault.
     pub fn is_exit(&self) -> bool {
         [UNEXPECTED_EXIT, HOST_LOST].contains(&self.kind.as_str())
     }

@@ -1,7 +1,7 @@
-//! What clients did and saw: operations, outcomes and the ordered events of a run.
+//! Histories: the operations that clients invoked, their outcomes, and the ordered events of a run.
 //!
-//! The vocabulary is closed on purpose: every workload, client and model speaks [`Op`], so N systems
-//! and M workloads meet without generics or stringly-typed operations.
+//! The set of operations is deliberately closed. Every workload, client and model uses [`Op`], so any system works with
+//! any workload without generics or stringly-typed operations.
 
 #[cfg(feature = "formats")]
 pub mod compressed;
@@ -22,17 +22,17 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-/// The reason given to a read of nil that is ignored, as in Knossos.
+/// The failure reason of an ignored nil read, as in Knossos. It is stored in converted history files.
 pub(crate) const IGNORED_NIL_READ: &str = "nil: nothing is known of it";
 
-/// One logical client. A process whose operation ended with an unknown outcome never invokes again;
-/// its worker goes on under a new process id (as in Jepsen).
+/// Identifies a logical client. As in Jepsen, a process never invokes again after an unknown outcome; its worker
+/// continues with a new process id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ProcessId(pub u64);
 
-/// Names one object of the tested system. Numbers are what our workloads use; text comes from
-/// histories of other tools.
+/// Identifies an object in the system under test. The built-in workloads use numbers, and strings occur in histories
+/// from other tools.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Key {
@@ -40,10 +40,10 @@ pub enum Key {
     Text(Arc<str>),
 }
 
-/// What a register holds. `Nil`: never written, or deleted.
+/// The value of a register. `Nil` means that it was never written or was deleted.
 ///
-/// Collections, booleans, fractions and integers beyond 64 bits from history files are a `Text` of `#edn ` and their canonical
-/// EDN, such as `#edn {:a 1, :b [2 3]}`. They are equal if their structure is.
+/// Collections, booleans, fractions and integers beyond 64 bits from history files are stored as a `Text` of `#edn `
+/// followed by their canonical EDN, such as `#edn {:a 1, :b [2 3]}`. They therefore compare structurally.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Value {
@@ -52,117 +52,118 @@ pub enum Value {
     Text(Arc<str>),
 }
 
-/// An operation as a client asks for it.
+/// An operation that a client invokes. Each variant lists its `f` field in a history file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Op {
-    /// Read a register. In a file: `f` = `read`.
+    /// Reads a register. `f` = `read`.
     Read { key: Key },
-    /// Set a register. `f` = `write`.
+    /// Sets a register. `f` = `write`.
     Write { key: Key, value: Value },
-    /// Set a register to `to` if it holds `from`. `f` = `cas`, `value` = `[from, to]`.
+    /// Sets a register to `to` if it holds `from`. `f` = `cas`, `value` = `[from, to]`.
     Cas { key: Key, from: Value, to: Value },
-    /// Append a number to a list. `f` = `append`.
+    /// Appends a number to a list. `f` = `append`.
     Append { key: Key, value: i64 },
-    /// Read a whole list, set or log. `f` = `list`.
+    /// Reads a whole list, set or log. `f` = `list`.
     List { key: Key },
-    /// Make a register hold nothing. `f` = `delete`.
+    /// Resets a register to nil. `f` = `delete`.
     Delete { key: Key },
-    /// Lengthen a register's text; one that holds nothing counts as empty. `f` = `concat`.
+    /// Appends to the string in a register, treating nil as the empty string. `f` = `concat`.
     Concat { key: Key, suffix: Arc<str> },
-    /// Put an element into a set, or add an amount to a counter. `f` = `add`.
+    /// Inserts an element into a set, or adds an amount to a counter. `f` = `add`.
     Add { key: Key, value: i64 },
-    /// Take an element out of a set. `f` = `remove`.
+    /// Removes an element from a set. `f` = `remove`.
     Remove { key: Key, value: i64 },
-    /// Put a value at a queue's end. `f` = `enqueue`.
+    /// Adds a value to the tail of a queue. `f` = `enqueue`.
     Enqueue { key: Key, value: Value },
-    /// Take the value at a queue's head; nil: the queue was empty. `f` = `dequeue`.
+    /// Removes and returns the head of a queue, or nil if it is empty. `f` = `dequeue`.
     Dequeue { key: Key },
-    /// Put a value on top of a stack. `f` = `push`.
+    /// Pushes a value onto a stack. `f` = `push`.
     Push { key: Key, value: Value },
-    /// Take the value on top of a stack; nil: the stack was empty. `f` = `pop`.
+    /// Removes and returns the top of a stack, or nil if it is empty. `f` = `pop`.
     Pop { key: Key },
-    /// Take a lock, or one permit of a semaphore. `owner` is nil where clients are not told apart. Gives a
-    /// fencing token where the system has them. `f` = `acquire`.
+    /// Acquires a lock or one permit of a semaphore, and returns a fencing token if the system has them. `owner` is nil
+    /// if clients are not distinguished. `f` = `acquire`.
     Acquire { key: Key, owner: Value },
-    /// Give back a lock or a permit. `f` = `release`.
+    /// Releases a lock or a permit. `f` = `release`.
     Release { key: Key, owner: Value },
-    /// Ask for an id that nobody else gets. `f` = `generate`.
+    /// Generates a unique id. `f` = `generate`.
     Generate { key: Key },
-    /// Move an amount from one account to another. `f` = `transfer`.
+    /// Moves an amount from one account to another. `f` = `transfer`.
     Transfer { from: Key, to: Key, amount: i64 },
-    /// Read several registers at one moment. `f` = `read-all`.
+    /// Reads several registers atomically. `f` = `read-all`.
     ReadAll { keys: Arc<[Key]> },
-    /// Several reads and writes at one moment. `f` = `txn`.
+    /// Runs several reads and writes as a transaction. `f` = `txn`.
     Txn { ops: Arc<[Mop]> },
-    /// Add a record to a log; gives its offset, or nil or -1 if that is unknown. `f` = `send`.
+    /// Appends a record to a log and returns its offset, or nil or -1 if that is unknown. `f` = `send`.
     Send { key: Key, value: i64 },
-    /// Read records of a log from an offset on; gives a [`Ret::Map`] of offsets and values. `f` = `poll`.
+    /// Reads a log's records starting at an offset, and returns a [`Ret::Map`] from offsets to values. `f` = `poll`.
     Poll { key: Key, from: i64 },
-    /// A call that only its [`Specification`](crate::Specification) understands: its number in the recording, and its input in
-    /// words. The highest ids are reserved for the operations of Jepsen's `kafka` workload; no file has other calls.
+    /// An opaque call that only its [`Specification`](crate::Specification) can interpret. `id` is its index in the
+    /// recording and `text` is its formatted input. The highest ids are reserved for the operations of Jepsen's `kafka`
+    /// workload, which are the only calls that occur in files.
     Call {
         key: Key,
         id: usize,
         is_read: bool,
         text: Arc<str>,
     },
-    /// Add an event to a stream: a positive number that is used once. `f` = `publish`.
+    /// Adds an event, a unique positive number, to a stream. `f` = `publish`.
     Publish { key: Key, value: i64 },
-    /// Get the next events of a stream after a position, as a [`Ret::Map`] from positions to events; nil: all up to that
-    /// position were compacted. `f` = `watch`, `value` = the position.
+    /// Returns a stream's next events after a position, as a [`Ret::Map`] from positions to events. A nil event means
+    /// that everything up to its position was compacted. `f` = `watch`, `value` = the position.
     Watch { key: Key, after: i64 },
 }
 
 /// One step of a transaction (Elle's micro-operation).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Mop {
-    /// Read a register or a list. In a file: `["r", key, null]`, completed by what was read.
+    /// Reads a register or a list. In a file: `["r", key, null]`, with the result in place of `null` on completion.
     Read { key: Key },
-    /// Set a register. In a file: `["w", key, value]`.
+    /// Sets a register. In a file: `["w", key, value]`.
     Write { key: Key, value: Value },
-    /// Append a number to a list. In a file: `["append", key, number]`.
+    /// Appends a number to a list. In a file: `["append", key, number]`.
     Append { key: Key, value: i64 },
 }
 
-/// What an operation that happened gave back.
+/// The result of a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Ret {
-    /// It took effect. (A cas that found another value is a `Fail`.)
+    /// The operation took effect and returns nothing. A cas whose comparison fails is a `Fail` instead.
     Done,
-    /// What a read, dequeue or pop saw, a new id, or the fencing token of an acquired lock.
+    /// The value returned by a read, dequeue or pop, a generated id, or the fencing token of an acquired lock.
     Value(Value),
-    /// What a list read saw: oldest first where there is an order.
+    /// The elements returned by a list read, oldest first if they are ordered.
     List(Vec<i64>),
-    /// What the registers of a read of several held, or the records of a poll by offset.
+    /// The values of a multi-key read by key, or the records of a poll by offset.
     Map(Arc<[(Key, Value)]>),
-    /// What each step of a transaction saw, in the order of its steps.
+    /// The result of each step of a transaction, in order.
     Txn(Arc<[Seen]>),
 }
 
-/// What one step of a transaction gave back.
+/// The result of one step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Seen {
-    /// It wrote.
+    /// The step was a write.
     Done,
-    /// A register held this; nil also stands for an absent list.
+    /// The value of a register. Nil also represents a list that does not exist.
     Value(Value),
-    /// A list held these, oldest first.
+    /// The elements of a list, oldest first.
     List(Arc<[i64]>),
 }
 
-/// How an operation ended. A client returns one of these for every call: nothing is left unclassified.
+/// The outcome of an operation. A client must classify every call as one of these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It happened.
+    /// The operation took effect.
     Ok(Ret),
-    /// It certainly did not happen and never will.
+    /// The operation definitely did not take effect and never will.
     Fail(Reason),
-    /// Unknown: it may have happened, or may yet happen.
+    /// The outcome is unknown: the operation may have taken effect, or may still do so.
     Info(Reason),
 }
 
-/// Why an operation did not end well: a short kebab-case code, then optionally `: ` and detail,
-/// for example `timeout` or `connect: connection refused`.
+/// The reason why an operation did not succeed: a short kebab-case code, optionally followed by `: ` and details.
+/// Examples are `timeout` and `connect: connection refused`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Reason(pub Arc<str>);
@@ -176,25 +177,25 @@ pub enum Phase {
     Info(Reason),
 }
 
-/// One event of a client.
+/// The invocation or completion of a client's operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Position in the file, counted over client and nemesis events alike.
+    /// Position in the file, counting both client and nemesis events.
     pub index: u64,
     /// Nanoseconds since the start of the run.
     pub time: u64,
     pub process: ProcessId,
     pub phase: Phase,
-    /// The operation as invoked; the same in the invocation and in its completion.
+    /// The operation, which is identical in the invocation and its completion.
     pub op: Op,
 }
 
-/// One event of the nemesis: always `info`; kept for readers and plots, ignored by checkers.
+/// A nemesis event. Its type is always `info`. It is kept for people and plots, and checkers ignore it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NemesisEvent {
     pub index: u64,
     pub time: u64,
-    /// For example `kill` or `heal-kill`.
+    /// The action, for example `kill` or `heal-kill`.
     pub f: String,
     pub value: serde_json::Value,
 }
@@ -204,9 +205,9 @@ pub struct NemesisEvent {
 pub struct Header {
     /// Version of the file format.
     pub version: u32,
-    /// Names of the workloads, joined by `+`; of a converted history the format that it had.
+    /// The names of the workloads, joined by `+`. For a converted history, the name of its original format.
     pub workload: String,
-    /// Names of the models that judge it, joined by `+`: `cas-register+ledger`; see
+    /// The names of the models to check, joined by `+`, such as `cas-register+ledger`; see
     /// [`checkers_for`](crate::checkers_for).
     pub model: String,
 }
@@ -214,19 +215,20 @@ pub struct Header {
 /// The ordered events of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
-    /// Absent in files of other tools, unless they tell sessions only: then it says so, and names no model.
+    /// The header. Files from other tools have none, but session formats get a synthetic one with the format's name and
+    /// no model.
     pub header: Option<Header>,
     pub events: Vec<Event>,
     pub nemesis: Vec<NemesisEvent>,
-    /// Set when the file ended in the middle of an event: everything before it was read.
+    /// Whether the file ended in the middle of an event. Everything before that event was read.
     pub truncated: bool,
-    /// Set when nothing is known of the order in time between processes, only within each: the events of
-    /// different processes stand side by side in no order that means anything.
+    /// Whether only the order within each process is known. If so, the relative order of events from different
+    /// processes is meaningless.
     pub sessions_only: bool,
 }
 
 impl Op {
-    /// The operation's name in files and on screen.
+    /// Returns the operation's name in files and messages.
     pub fn name(&self) -> &'static str {
         match self {
             Op::Read { .. } => "read",
@@ -256,7 +258,7 @@ impl Op {
         }
     }
 
-    /// The one object that the operation concerns; `None` for operations on several.
+    /// Returns the key that the operation accesses, or `None` for multi-key operations.
     pub fn key(&self) -> Option<&Key> {
         match self {
             Op::Read { key }
@@ -284,7 +286,7 @@ impl Op {
         }
     }
 
-    /// Whether the operation can change nothing, so that an unknown outcome leaves no trace.
+    /// Returns whether the operation cannot change any state, so that an unknown outcome has no effect.
     pub fn is_read_only(&self) -> bool {
         match self {
             Op::Read { .. }
@@ -298,7 +300,7 @@ impl Op {
         }
     }
 
-    /// Whether it gives nothing back: in a file, the `value` of its `ok` is that of its `invoke`.
+    /// Returns whether the operation has no result. In a file, its `ok` event repeats the `value` of its `invoke`.
     pub fn gives_nothing(&self) -> bool {
         matches!(
             self,
@@ -319,7 +321,7 @@ impl Op {
 }
 
 impl Ret {
-    /// The answer to a poll of a log whose offsets count from 0.
+    /// Builds the result of polling a log whose offsets start at 0.
     pub fn polled(log: &[i64], from: i64) -> Self {
         let records = (0..).zip(log).skip(usize::try_from(from).unwrap_or(0));
         Ret::Map(
@@ -343,7 +345,7 @@ impl Reason {
         Self(text.into())
     }
 
-    /// The part before the first `:`.
+    /// Returns the code, which is the part before the first `:`.
     pub fn code(&self) -> &str {
         self.0.split(':').next().unwrap_or_default()
     }

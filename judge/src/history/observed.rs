@@ -1,115 +1,120 @@
-//! What is observed beside the history: probes of availability (`probes.jsonl`) and what the servers
-//! say of themselves (`status.jsonl`). One JSON object a line, times in nanoseconds since the start.
+//! Observations recorded alongside the history: availability probes (`probes.jsonl`) and server status
+//! (`status.jsonl`). Both files have one JSON object per line, with times in nanoseconds since the start of the run.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-/// Which kind of connection a probe used. A cut stalls an established connection for longer than the
-/// cut itself (TCP's retransmission back-off), so the two are told apart.
+/// The kind of connection that a probe used. The two are measured separately because TCP's retransmission backoff
+/// stalls an established connection for longer than the partition itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Connection {
-    /// Kept open from probe to probe.
+    /// A persistent connection that is reused across probes.
     Kept,
-    /// Opened for this probe.
+    /// A new connection that was opened for this probe.
     New,
 }
 
 /// One request of an open-loop probe client.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Probe {
-    /// When the schedule meant it to be sent: latency counts from here, so a stall is not omitted.
+    /// The scheduled send time. Latency is measured from here to avoid coordinated omission.
     pub intended: u64,
     pub sent: u64,
     pub done: u64,
-    /// The node whose server was asked.
+    /// The node that received the request.
     pub node: String,
     pub connection: Connection,
-    /// Whether it was a write (of a key of the prober's own) or a read.
+    /// Whether the probe wrote its own dedicated key, as opposed to reading.
     pub write: bool,
     pub ok: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// One look at a server: its answer, or that it did not answer.
+/// The result of one status poll of a server.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     pub time: u64,
     pub node: String,
-    /// False: no answer within the limit; the status is then empty.
+    /// Whether the server responded in time. If not, `status` is empty.
     pub up: bool,
     #[serde(flatten)]
     pub status: ServerStatus,
-    /// Memory of the server's process that is resident, as the kernel says; 0: not known.
+    /// The resident memory of the server process according to the kernel, or 0 if unknown.
     #[serde(default)]
     pub resident_bytes: u64,
 }
 
-/// What a server says of itself, as far as the system can tell: what is absent is not known. Times are the server's
-/// own.
+/// The status that a server reports. Fields that the system does not expose are absent. Times are measured by the
+/// server.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServerStatus {
-    /// `leader`, `follower`, `candidate`, `learner`, or `outsider`: no member of the cluster.
+    /// One of `leader`, `follower`, `candidate`, `learner`, or `outsider` (not a member of the cluster).
     pub role: String,
     pub term: u64,
     pub leader: Option<String>,
     pub commit: Option<u64>,
     pub applied: Option<u64>,
-    /// First log index that is still kept.
+    /// The first log index that is still retained.
     pub first_index: Option<u64>,
     pub last_index: Option<u64>,
     /// Index of the newest durable checkpoint.
     pub checkpoint_index: Option<u64>,
-    /// Whole images received from a leader since the server started, and since its data folder was made.
+    /// Number of snapshots received from a leader since the server started. `snapshots_installed_total` counts since
+    /// its data directory was created.
     pub snapshots_installed: Option<u64>,
     pub snapshots_installed_total: Option<u64>,
-    // What follows means something only where the counts above do.
-    /// Of [`ServerStatus::snapshots_installed`]: those that brought only what had changed.
+    // The following fields are meaningful only if the counts above are present.
+    /// How many of [`ServerStatus::snapshots_installed`] were incremental.
     pub snapshots_installed_delta: u64,
-    /// Bytes of images received since the server started.
+    /// Snapshot bytes received since the server started.
     pub snapshot_bytes_received: u64,
-    /// Of the last image installed: bytes that travelled, bytes that the whole state would have taken, and
-    /// the index of what it was added to; 0: it was a whole one.
+    /// Bytes transferred for the last installed snapshot.
     pub snapshot_last_bytes: u64,
+    /// The size that the last installed snapshot would have had as a full snapshot.
     pub snapshot_last_full_bytes: u64,
+    /// The index that the last installed snapshot was based on, or 0 if it was a full snapshot.
     pub snapshot_last_base: u64,
-    /// Bytes of images sent since the server started, and of these, those sent again after a break.
+    /// Snapshot bytes sent since the server started.
     pub snapshot_bytes_sent: u64,
+    /// How many of those bytes were retransmitted after an interruption.
     pub snapshot_bytes_resent: u64,
-    /// Files that a restart would read: a full checkpoint and what was added to it; and their bytes.
+    /// Number of files that a restart would read: a full checkpoint and its increments.
     pub checkpoint_chain: u64,
+    /// The total size of those files.
     pub checkpoint_chain_bytes: u64,
-    /// How long the last checkpoint took to write; 0: none was written yet.
+    /// The time taken to write the last checkpoint, or 0 if none has been written.
     pub checkpoint_last_ms: f64,
-    /// Since the server started: checkpoints written, their bytes, and the bytes that had changed between them.
+    /// Number of checkpoints written since the server started. The next two fields give their total size and the bytes
+    /// that changed between them.
     pub checkpoints_written: Option<u64>,
     pub checkpoint_bytes_written: u64,
     pub checkpoint_bytes_changed: u64,
-    /// Longest time that taking a checkpoint stopped the server since it started, in microseconds.
+    /// The longest pause caused by a checkpoint since the server started, in microseconds.
     pub checkpoint_longest_pause_us: f64,
-    /// The nodes whose servers vote, and those that only listen, as far as this server knows.
+    /// The voting members as known to this server. `learners` lists the non-voting members.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub voters: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub learners: Vec<String>,
     /// Milliseconds that each phase of the last restart took: `load`, `replay`, `join`, ...
     pub recovery_ms: BTreeMap<String, f64>,
-    /// What the last restart was made of: `checkpoint_index`, `replayed_entries`, ...
+    /// Counters for the last restart: `checkpoint_index`, `replayed_entries`, ...
     pub recovery_counts: BTreeMap<String, u64>,
-    /// Of a leader that archives: the last log entry that the archive can restore, and for how long there have been later
-    /// ones.
+    /// For a leader that archives its log, the last entry that the archive can restore. `archive_lag_ms` is how long
+    /// later entries have existed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive_index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive_lag_ms: Option<u64>,
-    /// 0: not known.
+    /// The time since the server started, or 0 if unknown.
     pub uptime_ms: u64,
 }
 
-/// A sample is read as the status that it holds.
+/// Gives direct access to the fields of the sample's status.
 impl Deref for Sample {
     type Target = ServerStatus;
 

@@ -1,51 +1,51 @@
-//! What the settings of a system promise, in terms that all systems share: so that a sweep over one system's settings can
-//! be drawn and judged like a sweep over another's.
+//! The guarantees of a system's settings in system-independent terms, so that parameter sweeps of different systems can
+//! be plotted and checked in the same way.
 
 use serde::{Deserialize, Serialize};
 
-/// When a system checkpoints by itself, as its settings say.
+/// The configured interval between automatic checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Interval {
-    /// Log entries.
+    /// A number of log entries.
     Entries(u64),
-    /// Bytes of log.
+    /// A number of log bytes.
     Bytes(u64),
     Seconds(f64),
     Never,
 }
 
-/// How much of what was acknowledged a power loss may take, as the settings promise.
+/// The configured durability guarantee: which acknowledged writes a power loss may lose.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Durability {
-    /// Nothing.
+    /// No acknowledged write may be lost.
     Always,
-    /// What was written in the last so many seconds.
+    /// Writes from the given number of most recent seconds may be lost.
     WithinSeconds(f64),
-    /// All that is not in a durable checkpoint.
+    /// Any write that is not in a durable checkpoint may be lost.
     Checkpointed,
 }
 
-/// What the number of a setting counts from one checkpoint to the next.
+/// The unit of a checkpoint interval setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unit {
     /// Log entries.
     Entries,
-    /// Bytes of log.
+    /// Log bytes.
     Bytes,
     Seconds,
-    /// The same, and the setting wants its unit: `30s`.
+    /// Seconds, written with a unit suffix: `30s`.
     SecondsWithUnit,
-    /// The same, and the setting wants besides how many changes there must be, which is one: `30 1`.
+    /// Seconds, followed by a minimum number of changes, which is always one: `30 1`.
     SecondsAndChanges,
-    /// Bytes of log in percent of the last checkpoint.
+    /// Log size as a percentage of the last checkpoint's size.
     Percent,
 }
 
 impl Unit {
-    /// Of a percentage: for each MiB of the state.
+    /// Converts a setting's value to an interval. A percentage is converted to bytes per MiB of state.
     pub fn interval(self, number: u64) -> Interval {
         match self {
             Unit::Entries => Interval::Entries(number),
@@ -57,7 +57,7 @@ impl Unit {
         }
     }
 
-    /// The number as the setting takes it.
+    /// Formats a number in the setting's syntax.
     pub fn text(self, number: u64) -> String {
         match self {
             Unit::SecondsWithUnit => format!("{number}s"),

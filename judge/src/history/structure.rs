@@ -1,20 +1,20 @@
-//! What makes a sequence of events a history: a process has at most one open operation, and a
-//! completion answers the invocation that its process has open.
+//! Well-formedness of histories: a process has at most one pending operation, and a completion must match that
+//! operation.
 //!
-//! [`Structure`] watches events one by one;
-//! [`History::operations`] pairs invocations with completions for the checkers.
+//! [`Structure`] validates events incrementally, and [`History::operations`] pairs invocations with completions for the
+//! checkers.
 
 use super::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen};
 use std::borrow::Borrow;
 use std::collections::HashMap;
 
-/// How the events of a process contradict one another.
+/// A violation of well-formedness by the events of one process.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StructureError {
     #[error("process {process} completes {f} without having invoked it")]
     NotInvoked { process: u64, f: &'static str },
     #[error(
-        "process {process} invokes {f} while its {open} (index {index}) is still open; after an unknown outcome a client goes on as a new process"
+        "process {process} invokes {f} while its {open} (index {index}) is still open; after an unknown outcome a client must continue as a new process"
     )]
     StillOpen {
         process: u64,
@@ -35,30 +35,30 @@ pub enum StructureError {
     WrongResult { process: u64, f: &'static str },
 }
 
-/// The open operation of each process while events pass by.
+/// Tracks the pending operation of each process in a stream of events.
 #[derive(Debug, Default)]
 pub struct Structure {
     open: ByProcess<Open<Op>>,
 }
 
-/// Something for each process. Almost all processes have small numbers, and are found by them.
+/// A map keyed by process id. Almost all ids are small and index directly into a vector.
 #[derive(Debug)]
 pub(crate) struct ByProcess<T> {
     small: Vec<Option<T>>,
     large: HashMap<ProcessId, T>,
 }
 
-/// Processes from this number on are large.
+/// Ids from this value on are stored in the hash map.
 const LARGE: u64 = 1 << 14;
 
-/// `O`: an [`Op`], or a reference to it where the events stay.
+/// A pending operation. `O` is an [`Op`], or a reference to one if the events outlive it.
 #[derive(Debug)]
 struct Open<O> {
     op: O,
     index: u64,
-    /// Where the invocation stands among those seen; lets [`History::operations`] find it again.
+    /// The caller's position for the invocation, by which [`History::operations`] finds it again.
     position: usize,
-    /// An `info` leaves the operation open for ever: it may yet happen.
+    /// Whether the operation completed with `info`. It then stays pending forever, since it may still take effect.
     crashed: bool,
 }
 
@@ -66,15 +66,15 @@ struct Open<O> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Operation<'a> {
     pub invocation: &'a Event,
-    /// Absent when the history ended first.
+    /// The completion, or `None` if the history ended first.
     pub completion: Option<&'a Event>,
-    /// Positions in [`History::events`]; they give the real-time order.
+    /// The position in [`History::events`]. Together with `completed_at`, it defines the real-time order.
     pub invoked_at: usize,
     pub completed_at: Option<usize>,
 }
 
 impl Structure {
-    /// The operation that a process has open, for readers of completions that leave things out.
+    /// Returns a process's pending operation, for parsers of completions that omit fields.
     pub fn open(&self, process: ProcessId) -> Option<&Op> {
         self.open
             .get(process)
@@ -82,7 +82,7 @@ impl Structure {
             .map(|open| &open.op)
     }
 
-    /// Takes in the next event; for a completion returns the position of its invocation.
+    /// Validates the next event. For a completion, returns the position of its invocation.
     pub fn accept(
         &mut self,
         position: usize,
@@ -164,16 +164,18 @@ impl<T> Default for ByProcess<T> {
 
 impl<T> ByProcess<T> {
     pub fn get(&self, process: ProcessId) -> Option<&T> {
-        match process.0 < LARGE {
-            true => self.small.get(process.0 as usize)?.as_ref(),
-            false => self.large.get(&process),
+        if process.0 < LARGE {
+            self.small.get(process.0 as usize)?.as_ref()
+        } else {
+            self.large.get(&process)
         }
     }
 
     pub fn get_mut(&mut self, process: ProcessId) -> Option<&mut T> {
-        match process.0 < LARGE {
-            true => self.small.get_mut(process.0 as usize)?.as_mut(),
-            false => self.large.get_mut(&process),
+        if process.0 < LARGE {
+            self.small.get_mut(process.0 as usize)?.as_mut()
+        } else {
+            self.large.get_mut(&process)
         }
     }
 
@@ -199,13 +201,13 @@ impl<T> ByProcess<T> {
     }
 }
 
-/// The key of an operation, as it follows the operation's name in messages.
+/// Formats the " on key ..." suffix that follows an operation's name in messages.
 pub(crate) fn on_key(key: Option<&Key>) -> String {
     key.map_or_else(String::new, |key| format!(" on key {key}"))
 }
 
 impl History {
-    /// The operations in the order of their invocations.
+    /// Pairs the events into operations, in invocation order.
     pub fn operations(&self) -> Result<Vec<Operation<'_>>, StructureError> {
         let mut open = ByProcess::default();
         let mut operations: Vec<Operation<'_>> = Vec::with_capacity(self.events.len() / 2 + 1);
@@ -232,7 +234,7 @@ impl<'a> Operation<'a> {
         &self.invocation.op
     }
 
-    /// What it gave back, if it certainly happened.
+    /// Returns the result if the operation succeeded.
     pub fn ret(&self) -> Option<&'a Ret> {
         match self.completion.map(|event| &event.phase) {
             Some(Phase::Ok(ret)) => Some(ret),
@@ -244,18 +246,18 @@ impl<'a> Operation<'a> {
         self.ret().is_some()
     }
 
-    /// The position of its completion, if it certainly happened.
+    /// Returns the position of the completion if the operation succeeded.
     pub fn succeeded_at(&self) -> Option<usize> {
         self.completed_at.filter(|_| self.is_ok())
     }
 
-    /// Whether it had succeeded when the other began.
+    /// Returns whether this operation succeeded before `other` was invoked.
     pub fn precedes(&self, other: &Operation<'_>) -> bool {
         self.succeeded_at()
             .is_some_and(|end| end < other.invoked_at)
     }
 
-    /// Why it certainly did not happen.
+    /// Returns the reason if the operation definitely failed.
     pub fn failure(&self) -> Option<&'a Reason> {
         match self.completion.map(|event| &event.phase) {
             Some(Phase::Fail(reason)) => Some(reason),
@@ -263,13 +265,13 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns whether it is a read that returned nil and is ignored for that, as in Knossos.
+    /// Returns whether this is a read that is ignored because it returned nil, as in Knossos.
     pub(crate) fn is_ignored_nil_read(&self) -> bool {
         self.failure()
             .is_some_and(|reason| *reason.0 == *super::IGNORED_NIL_READ)
     }
 
-    /// Whether it may or may not have happened.
+    /// Returns whether the outcome is unknown.
     pub fn is_unknown(&self) -> bool {
         matches!(
             self.completion.map(|event| &event.phase),
@@ -279,7 +281,7 @@ impl<'a> Operation<'a> {
 }
 
 impl Op {
-    /// Whether `ret` is the kind of result that this operation can have.
+    /// Returns whether `ret` has the right type for this operation.
     #[inline]
     pub fn returns(&self, ret: &Ret) -> bool {
         match (self, ret) {

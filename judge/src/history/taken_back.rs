@@ -1,8 +1,8 @@
-//! Histories of systems that came back from an archive or a backup, which is always a little behind.
+//! Adjusts histories of systems that were restored from an archive or backup, which always lags slightly.
 //!
-//! What was acknowledged last may be gone then, and that is no violation as long as the archive was known to be so far
-//! behind. To a judge it is as if the clients had never been answered in that time: what they wrote may have happened or not,
-//! and what they read says nothing.
+//! A restore may lose the most recently acknowledged writes. That is not a violation if the archive was known to lag by
+//! that much. Operations that completed in that interval are therefore treated as having an unknown outcome: their
+//! writes may or may not have taken effect, and their reads prove nothing.
 
 use super::faults::{FaultRecord, Step};
 use super::observed::Sample;
@@ -10,14 +10,14 @@ use super::{History, Phase, ProcessId, Reason};
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// Nanoseconds from a server's own account of its archive to the moment at which it was asked, at the most.
+/// Maximum age, in nanoseconds, of the archive lag that a server reports in a status sample.
 const LATE: u64 = 50_000_000;
 
 /// The key in a fault's proof that has the time at which the restored backup began, in nanoseconds.
 pub const BACKUP_BEGAN: &str = "backup_began";
 
-/// Returns the intervals whose acknowledged writes each fault may have lost. They begin with the restored backup, or where the
-/// archive ended by the leader's last report, and they end with the start of the restore.
+/// Returns the intervals whose acknowledged writes each fault may have lost. Each begins with the restored backup, or
+/// at the end of the archive according to the leader's last report, and ends when the restore starts.
 pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
     let of = |id: u32, step: Step| {
         let mut records = faults.iter();
@@ -46,7 +46,8 @@ pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
 }
 
 impl History {
-    /// The same history of clients that were not answered within these times. Whoever was not goes on as a new process.
+    /// Marks the operations that succeeded within `spans` as having an unknown outcome. Their clients continue as new
+    /// processes.
     pub fn unanswered_within(mut self, spans: &[Range<u64>]) -> Self {
         let highest = self.events.iter().map(|event| event.process.0).max();
         let mut next = highest.map_or(0, |highest| highest + 1);
@@ -72,7 +73,7 @@ mod tests {
     use crate::history::observed::ServerStatus;
     use crate::{Budget, Checker, Validity, ledger::Ledger};
 
-    /// One client appends a number every 100 ms, answered 10 ms later; those of 500 ms to 900 ms are gone.
+    /// One client appends every 100 ms with a latency of 10 ms. The appends from 500 ms to 900 ms are lost.
     fn history() -> History {
         let mut text = String::new();
         let mut event = |ms: u64, kind: &str, f: &str, value: String| {
@@ -103,7 +104,7 @@ mod tests {
         let within = |from: u64| history().unanswered_within(&[from * ms..950 * ms]);
         assert_eq!(validity(&within(505)), Validity::Valid);
         assert_eq!(validity(&within(605)), Validity::Invalid);
-        // It is still a history.
+        // The result is still well-formed.
         assert_eq!(within(505).operations().unwrap().len(), 21);
     }
 

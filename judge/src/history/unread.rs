@@ -1,12 +1,12 @@
-//! What stood in a file and was not read: those who wrote it may think that it counts.
+//! Collects the fields of a history file that were ignored, so that its author can be warned about them.
 
 use std::collections::BTreeMap;
 
-/// More names than this are only counted.
+/// Maximum number of unknown field names to list.
 const NAMES_MAX: usize = 12;
 const MAX_NAME_CHARS: usize = 60;
 
-/// Other names of fields that tools write; a slip of the pen is recognized without them.
+/// Alternative field names that other tools use. Typos are detected without this table.
 const SYNONYMS: [(&str, &[&str]); 5] = [
     ("process", &["client", "thread", "worker", "pid"]),
     ("type", &["kind", "phase", "status", "outcome"]),
@@ -23,7 +23,7 @@ const SYNONYMS: [(&str, &[&str]); 5] = [
     ),
 ];
 
-/// The unknown field that seems to be meant where `field` is missing.
+/// Returns the unknown field that is most likely a misspelling or synonym of the missing `field`.
 pub fn meant<'n>(field: &str, unknown: &[&'n str]) -> Option<&'n str> {
     let synonyms = SYNONYMS.iter().find(|(known, _)| *known == field);
     let synonym =
@@ -32,12 +32,12 @@ pub fn meant<'n>(field: &str, unknown: &[&'n str]) -> Option<&'n str> {
     shakedown_text::similar::to(field, names()).or_else(|| names().find(synonym))
 }
 
-/// Fields that no reader knows, each with the line where it stood first, and events that lack a value.
+/// The unknown fields, each with the line of its first occurrence, and events that lack a value.
 #[derive(Debug, Default)]
 pub struct Unread {
     names: BTreeMap<String, u64>,
     others: u64,
-    /// The first event without a value, where one was due.
+    /// The line of the first event that lacks a required value.
     nothing: Option<u64>,
 }
 
@@ -47,9 +47,10 @@ impl Unread {
             if self.names.contains_key(*name) {
                 continue;
             }
-            match self.names.len() < NAMES_MAX {
-                true => drop(self.names.insert((*name).to_owned(), line)),
-                false => self.others += 1,
+            if self.names.len() < NAMES_MAX {
+                drop(self.names.insert((*name).to_owned(), line))
+            } else {
+                self.others += 1
             }
         }
     }
@@ -58,7 +59,7 @@ impl Unread {
         self.nothing.get_or_insert(line);
     }
 
-    /// A sentence for each kind.
+    /// Returns one warning for each kind of problem.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if !self.names.is_empty() {
@@ -75,24 +76,24 @@ impl Unread {
                 _ => " and others",
             };
             notes.push(format!(
-                "fields that are not known were left out: {}{others}",
+                "ignored unknown fields: {}{others}",
                 names.join(", ")
             ));
         }
         if let Some(line) = self.nothing {
             notes.push(format!(
-                "\"value\" is missing where one is due, and counts as nil, first in line {line}"
+                "a missing \"value\" was treated as nil, first on line {line}"
             ));
         }
         notes
     }
 }
 
-/// Which field it may stand for.
+/// Suggests the known field that `name` may stand for.
 fn instead_of(name: &str) -> String {
     let mut fields = SYNONYMS.iter().map(|(field, _)| *field);
     let field = fields.find(|field| meant(field, &[name]).is_some());
-    field.map_or_else(String::new, |field| format!(", maybe for {field:?}"))
+    field.map_or_else(String::new, |field| format!(", did you mean {field:?}?"))
 }
 
 #[cfg(test)]
@@ -122,8 +123,8 @@ mod tests {
         assert_eq!(
             unread.notes(),
             [
-                "fields that are not known were left out: \"k\" (line 3, maybe for \"key\"), \"node\" (line 3)",
-                "\"value\" is missing where one is due, and counts as nil, first in line 5",
+                "ignored unknown fields: \"k\" (line 3, did you mean \"key\"?), \"node\" (line 3)",
+                "a missing \"value\" was treated as nil, first on line 5",
             ]
         );
     }

@@ -1,4 +1,4 @@
-//! Sorts the sends and polls of a history by log, and works out where each poll had to start.
+//! Groups the sends and polls of a history by log, and determines where each poll had to start.
 //!
 //! A consumer belongs to one process. It keeps its position in a log for as long as that log stays assigned to it.
 //! Where a newly assigned log starts depends on committed offsets, which the history does not show. A subscribed
@@ -99,7 +99,7 @@ impl<'a> Collected<'a> {
     fn report_unreadable(&mut self, by: Ref<'_>, detail: &str) {
         self.unreadable.get_or_insert_with(|| {
             let (f, who) = (by.op().name(), who(by));
-            format!("the result of the {f} of {who} is not understood: {detail}")
+            format!("the result of the {f} by {who} is malformed: {detail}")
         });
     }
 
@@ -194,7 +194,8 @@ impl<'a> Collected<'a> {
         }
     }
 
-    /// Records the last poll in the logs that the consumer read from their beginning: it may mark their end.
+    /// Records the consumer's last poll in each log that it read from the beginning, since that poll may mark the log's
+    /// end.
     fn end_assignment(&mut self, consumer: &mut Consumer<'a>) {
         let Some((by, is_empty)) = consumer.last_poll.take() else {
             return;
@@ -212,7 +213,7 @@ impl<'a> Collected<'a> {
 }
 
 impl Consumer<'_> {
-    /// Moves the positions behind the polls of a transaction.
+    /// Advances the positions past the polls of a transaction.
     fn advance(&mut self, polled: FxHashMap<Key, usize>, is_committed: bool) {
         for (key, poll) in polled {
             if is_committed {

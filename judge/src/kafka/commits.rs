@@ -1,4 +1,4 @@
-//! Transactions poll only committed records.
+//! Checks that transactions poll only committed records.
 //!
 //! Kafka's transactions are not isolated from one another: their sends interleave, so write cycles (G0) are normal.
 //! But a record becomes visible only when its transaction commits, which is after all polls of that transaction. So a
@@ -13,7 +13,7 @@ use crate::meter::{Exhausted, Meter};
 use rustc_hash::FxHashSet;
 use std::collections::BTreeMap;
 
-/// Transactions of a cycle that a message names.
+/// Maximum number of a cycle's transactions to list in a message.
 const MAX_SHOWN: usize = 6;
 
 /// A transaction that polled from others, or from which others polled. Transactions are identified by the positions of
@@ -65,7 +65,7 @@ pub(super) fn check(
             if is_indirect && node.txn.completed_at < Some(latest.invoked_at) {
                 findings.add("uncommitted", || {
                     let text = format!(
-                        "{} polled a record of {} before its commit: that transaction depends on {}, which began only later",
+                        "dirty read: {} polled a record from {} before its commit: that transaction depends on {}, which began only later",
                         who(node.txn), who(writer), who(latest)
                     );
                     Case::new(text, [node.txn, writer, latest])
@@ -84,7 +84,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Builds the graph of who polled from whom, and reports transactions that polled from themselves.
+/// Builds the reads-from graph, and reports transactions that polled their own records.
 fn dependencies<'a>(
     logs: &BTreeMap<Key, Log<'a>>,
     findings: &mut Findings,
@@ -109,7 +109,7 @@ fn dependencies<'a>(
                 if from == to {
                     findings.add("uncommitted", || {
                         let text = format!(
-                            "{} polled {value} from log {key} in the transaction that sent it, before its commit",
+                            "dirty read: {} polled {value} from log {key} in the transaction that sent it, before its commit",
                             who(writer)
                         );
                         Case::new(text, [writer])
@@ -127,7 +127,7 @@ fn dependencies<'a>(
     Ok(nodes)
 }
 
-/// Each of the remaining nodes has a remaining source, so following the sources leads into a cycle.
+/// Reports a cycle among the remaining nodes. Each has a remaining source, so following sources must lead into one.
 fn report_cycle(remaining: &BTreeMap<usize, Node<'_>>, findings: &mut Findings) {
     let (mut path, mut visited) = (Vec::new(), FxHashSet::default());
     let mut next = remaining.values().next();
@@ -141,7 +141,7 @@ fn report_cycle(remaining: &BTreeMap<usize, Node<'_>>, findings: &mut Findings) 
     findings.add("uncommitted", || {
         let names: Vec<String> = cycle.iter().take(MAX_SHOWN).map(|txn| who(txn)).collect();
         let text = format!(
-            "{} transactions polled one another's records in a cycle (G1c): {}",
+            "circular information flow (G1c): {} transactions polled each other's records: {}",
             cycle.len(),
             names.join(", ")
         );

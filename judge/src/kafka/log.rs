@@ -1,7 +1,7 @@
-//! The rules for one log: its records agree, are in order, and are polled without gaps.
+//! The rules for one log: its records must be consistent, ordered, and polled without gaps.
 //!
-//! Consumers may lag, so an empty poll proves nothing, except the last one of a log if it began after the last
-//! acknowledgement: there the log ends.
+//! Consumers may lag, so an empty poll normally proves nothing. The exception is a log's last poll: if it began after
+//! the last acknowledgement, it marks the end of the log.
 
 use super::Ref;
 use super::request::Batch;
@@ -15,7 +15,7 @@ use std::fmt;
 #[derive(Default)]
 pub(super) struct Log<'a> {
     pub sends: FxHashMap<Value, Send<'a>>,
-    /// In the order of their invocations. Includes the polls of failed transactions, which must be correct too.
+    /// The polls in invocation order. Includes those of failed transactions, which must be correct too.
     pub polls: Vec<Poll<'a>>,
     /// The last successful poll by a consumer that read this log from its beginning, and whether it returned nothing.
     pub last_rewound_poll: Option<(Ref<'a>, bool)>,
@@ -39,7 +39,7 @@ pub(super) struct Poll<'a> {
 pub(super) enum Start {
     Anywhere,
     Offset(i64),
-    /// Behind the consumer's earlier polls, given as indices into [`Log::polls`]. The two differ after an aborted
+    /// After the consumer's earlier polls, given as indices into [`Log::polls`]. The two differ after an aborted
     /// transaction, whose records the client may or may not poll again.
     After {
         committed: usize,
@@ -47,7 +47,7 @@ pub(super) enum Start {
     },
 }
 
-/// What the rules need to know about the whole history.
+/// Facts about the whole history that the rules need.
 pub(super) struct Context<'c> {
     /// The invocation positions of operations with an unknown outcome that must have committed.
     pub committed: &'c FxHashSet<usize>,
@@ -73,7 +73,7 @@ struct Record<'l> {
     is_polled: bool,
 }
 
-/// The log as the results show it.
+/// The contents of a log, as reconstructed from the results.
 struct Analysis<'l, 'f> {
     key: &'l Key,
     log: &'l Log<'l>,
@@ -168,7 +168,7 @@ impl Log<'_> {
 }
 
 impl<'l> Analysis<'l, '_> {
-    /// Checks that an offset has one value, that a value has one offset, and that somebody sent it.
+    /// Checks that each offset has one value, that each value has one offset, and that the value was sent.
     fn place_records(&mut self, meter: &mut Meter) -> Result<(), Exhausted> {
         enum Report<'l> {
             Sent(i64, &'l Value),
@@ -221,13 +221,15 @@ impl<'l> Analysis<'l, '_> {
         let key = self.key;
         if let Some(old) = self.by_offset.insert(record.offset, record) {
             self.findings.add("lost", || {
-                let text = format!("log {key} lost a record to another: {old}, and {record}");
+                let text = format!(
+                    "lost record: log {key} has two records at the same offset: {old}, and {record}"
+                );
                 Case::new(text, [old.by, record.by])
             });
         }
         if let Some(old) = self.by_value.insert(record.value, record) {
             self.findings.add("duplicated", || {
-                let text = format!("log {key} has a record twice: {old}, and {record}");
+                let text = format!("duplicate record in log {key}: {old}, and {record}");
                 Case::new(text, [old.by, record.by])
             });
         }
@@ -236,9 +238,9 @@ impl<'l> Analysis<'l, '_> {
     fn check_origin(&mut self, poll: Ref<'l>, offset: Option<i64>, value: &Value) {
         let send = self.log.sends.get(value).map(|send| send.by);
         let why = match send {
-            None => "nobody sent it".to_owned(),
+            None => "it was never sent".to_owned(),
             Some(send) if send.failure().is_some() => {
-                format!("the send of {} failed: an aborted read (G1a)", who(send))
+                format!("the send by {} failed (aborted read, G1a)", who(send))
             }
             Some(send) if Some(send.invoked_at) > poll.completed_at => {
                 format!("{} sent it only later", who(send))
@@ -248,12 +250,15 @@ impl<'l> Analysis<'l, '_> {
         let key = self.key;
         self.findings.add("unexpected", || {
             let at = offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
-            let text = format!("in log {key}, {} polled {value}{at}, but {why}", who(poll));
+            let text = format!(
+                "unexpected record in log {key}: {} polled {value}{at}, but {why}",
+                who(poll)
+            );
             Case::new(text, send.into_iter().chain([poll]))
         });
     }
 
-    /// Checks that no record comes before one that was known when it was sent.
+    /// Checks that no record precedes one that was acknowledged or polled before it was sent.
     fn check_real_time_order(&mut self) {
         let key = self.key;
         let mut sent_last: Option<(&Record<'_>, Ref<'_>)> = None;
@@ -269,7 +274,7 @@ impl<'l> Analysis<'l, '_> {
                             format!(", which had been acknowledged to {}", who(own))
                         });
                         let text = format!(
-                            "log {key} is out of order: {record}{earlier}, and afterwards {} sent {}, which got offset {}",
+                            "records out of order in log {key}: {record}{earlier}, and afterwards {} sent {}, which got offset {}",
                             who(send), lower.value, lower.offset
                         );
                         Case::new(text, [record.by, send, lower.by].into_iter().chain(acknowledged))
@@ -283,7 +288,7 @@ impl<'l> Analysis<'l, '_> {
         }
     }
 
-    /// Checks that the sends of a transaction keep their order. Those of others may come between them.
+    /// Checks that the sends of a transaction keep their order. Other transactions' sends may be interleaved.
     fn check_transaction_order(&mut self) {
         let key = self.key;
         for (value, send) in &self.log.sends {
@@ -294,7 +299,7 @@ impl<'l> Analysis<'l, '_> {
             {
                 self.findings.add("reordered", || {
                     let text = format!(
-                        "log {key} is out of order: {} sent {} and then {value}, but they got offsets {} and {}",
+                        "records out of order in log {key}: {} sent {} and then {value}, but they got offsets {} and {}",
                         who(send.by), first.value, first.offset, second.offset
                     );
                     Case::new(text, [send.by, first.by, second.by])
@@ -313,7 +318,7 @@ impl<'l> Analysis<'l, '_> {
         for (_, record) in unreported.extract_if(from.., was_known) {
             self.findings.add("lost", || {
                 let text = format!(
-                    "log {key} lost a record: {record}, but in the end {} found nothing from offset {from} on",
+                    "lost record in log {key}: {record}, but the final poll by {} found nothing from offset {from} on",
                     who(last)
                 );
                 Case::new(text, [record.by, last])
@@ -336,7 +341,7 @@ impl<'l> Analysis<'l, '_> {
         self.resolve(poll.by, poll.records.last()?)
     }
 
-    /// Checks that polls go forward and leave nothing out. Returns why some could not be checked.
+    /// Checks that polls advance and skip no records. Returns the reason if some could not be checked.
     fn check_polls(
         &mut self,
         unreported: &mut BTreeMap<i64, Record<'l>>,
@@ -346,7 +351,8 @@ impl<'l> Analysis<'l, '_> {
         let mut doubt = None;
         for poll in polls {
             meter.work(1 + poll.records.len())?;
-            // The next record has at least offset `due`, and is not behind any record from offset `next` on.
+            // The next record must have at least offset `min_offset`, and must not skip a record at or after offset
+            // `next`.
             let (mut due, mut next, mut previous) = (i64::MIN, i64::MAX, None);
             match poll.start {
                 Start::Anywhere => {}
@@ -377,7 +383,7 @@ impl<'l> Analysis<'l, '_> {
                     self.findings.add("reordered", || {
                         let after = after();
                         let text = format!(
-                            "a poll of log {key} went back: {record}, where {due} was due{after}"
+                            "non-monotonic poll of log {key}: {record}, but the offset had to be at least {due}{after}"
                         );
                         Case::new(text, involved)
                     });
@@ -391,7 +397,7 @@ impl<'l> Analysis<'l, '_> {
                         self.findings.add(kind, || {
                             let after = after();
                             let text = format!(
-                                "log {key} {kind} a record: {missed}, but {record} as the first from offset {next} on{after}"
+                                "{kind} record in log {key}: {missed}, but {record} as the first record from offset {next} on{after}"
                             );
                             Case::new(text, involved.clone().chain([missed.by]))
                         });
@@ -439,7 +445,7 @@ impl<'l> Analysis<'l, '_> {
                 .filter(|end| end.0 <= next)
                 .map(|end| end.1),
         };
-        // Whatever was acknowledged before this position comes before a record that the polls have passed.
+        // Any record acknowledged before this position precedes a record that the polls have passed.
         let passed = self.by_offset.range(..next).map(|(_, record)| record.value);
         let passed = passed.filter_map(|value| Some(log.sends.get(value)?.by.invoked_at));
         let sent_last = passed.max();
@@ -457,15 +463,16 @@ impl<'l> Analysis<'l, '_> {
             };
             let (evidence, by) = match (highest, end) {
                 (Some(highest), _) if is_passed => (format!("{highest}"), highest.by),
-                (_, Some(end)) if send.by.is_ok() => {
-                    (format!("in the end {} found nothing more", who(end)), end)
-                }
+                (_, Some(end)) if send.by.is_ok() => (
+                    format!("the final poll by {} found nothing more", who(end)),
+                    end,
+                ),
                 _ => continue,
             };
             self.findings.add("lost", || {
                 let at = offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
                 let text = format!(
-                    "log {key} lost a record: {} sent {value}{at}, and nobody polled it, although {evidence}",
+                    "lost record in log {key}: {} sent {value}{at}, and no poll returned it, although {evidence}",
                     who(send.by)
                 );
                 Case::new(text, [send.by, by])

@@ -1,16 +1,16 @@
-//! Logs whose records have offsets, like the partitions of Kafka.
+//! Checks logs whose records have offsets, such as Kafka partitions.
 //!
 //! Each key is one log. A send adds a unique value and returns its offset; a poll returns consecutive records and may
 //! stop anywhere. Offsets may have gaps. All results must fit one log, in which a record comes after all that were
 //! acknowledged or polled before it was sent.
 //!
-//! Histories come in two forms. In ours, each [`Op::Poll`] names the offset at which it starts. In that of Jepsen and
-//! Maelstrom, a consumer keeps its own positions, and sends and polls may be steps of a transaction.
+//! Histories come in two forms. In shakedown's, each [`Op::Poll`] specifies its starting offset. In Jepsen's and
+//! Maelstrom's, a consumer tracks its own positions, and sends and polls may be steps of a transaction.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `request` | the operations of Jepsen's form |
-//! | `collect` | sorts the sends and polls of both forms by log, and tracks the consumers |
+//! | `collect` | groups the sends and polls of both forms by log, and tracks the consumers |
 //! | `log` | the rules for one log |
 //! | `commits` | the rule that transactions poll only committed records |
 
@@ -44,7 +44,7 @@ impl Checker for Kafka {
     }
 }
 
-/// The same as [`Kafka`], but records that the polls never reached do not make the verdict unknown.
+/// Like [`Kafka`], but records that the polls never reached do not make the verdict unknown.
 pub(crate) struct AllowUnseen;
 
 impl Checker for AllowUnseen {
@@ -61,7 +61,7 @@ impl Checker for AllowUnseen {
     }
 }
 
-/// What Kafka's clients report when they do not know the offset of a record.
+/// The offset that Kafka clients report when the real one is unknown.
 pub(crate) const UNKNOWN_OFFSET: i64 = -1;
 
 pub(crate) fn known_offset(offset: i64) -> Option<i64> {
@@ -78,12 +78,12 @@ fn check(
         return Ok(Verdict::unknown(reason));
     }
     let mut findings = Findings::of(&[
-        ("lost", "records are lost"),
-        ("duplicated", "records are there again"),
-        ("unexpected", "records were not sent"),
-        ("uncommitted", "records were polled before their commit"),
-        ("reordered", "records are out of order"),
-        ("skipped", "records were skipped"),
+        ("lost", "lost records"),
+        ("duplicated", "duplicate records"),
+        ("unexpected", "unexpected records"),
+        ("uncommitted", "dirty reads"),
+        ("reordered", "records out of order"),
+        ("skipped", "skipped records"),
     ]);
     let committed = commits::proved_by_polls(&collected.logs);
     if collected.has_mixed_transactions {
@@ -109,7 +109,7 @@ fn check(
         _ if polled == 0 && allows_unseen => Verdict::unknown("no poll returned a record"),
         _ if allows_unseen => Verdict::valid(),
         _ => Verdict::unknown(format!(
-            "{unseen} acknowledged records were never polled: in the end, poll each log from its beginning until nothing comes, or accept that with the model kafka=allow-unseen"
+            "acknowledged records were never polled ({unseen} in total): at the end of the test, poll each log from the beginning until a poll is empty, or use the model kafka=allow-unseen"
         )),
     });
     Ok(verdict

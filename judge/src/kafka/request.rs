@@ -1,4 +1,4 @@
-//! The operations of Jepsen's `kafka` workload, and how a [`History`](crate::History) holds them.
+//! The operations of Jepsen's `kafka` workload, and their representation in a [`History`](crate::History).
 //!
 //! [`Op`] is a closed vocabulary without transactions over logs or consumer assignments. A [`Request`] is therefore
 //! stored as an [`Op::Call`] with a reserved id and the request as JSON text. The text includes the results, because
@@ -13,7 +13,7 @@ use std::fmt;
 /// The names of the operations. The id of a call counts down from `usize::MAX` in this order.
 const NAMES: [&str; 5] = ["send", "poll", "txn", "assign", "subscribe"];
 
-/// Records of a poll that its description lists in full.
+/// Maximum number of polled records that a label lists in full.
 const MAX_SHOWN_RECORDS: usize = 3;
 
 /// Records in the order in which they were polled, each with its offset if that is known.
@@ -39,7 +39,7 @@ pub(crate) struct Txn {
     pub steps: Vec<Step>,
     /// Keys that the consumer gained or lost during the transaction.
     pub rebalanced: Vec<Key>,
-    /// The result of a successful transaction, if it does not fit the steps. These then have no results.
+    /// The raw result of a successful transaction, if it does not match the steps. The steps then have no results.
     pub unreadable: Option<String>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) enum Step {
         value: Value,
         offset: Option<i64>,
     },
-    /// `None` if the poll has no result.
+    /// A poll and its records by key, or `None` if it has no result.
     Poll(Option<Vec<(Key, Batch)>>),
 }
 
@@ -72,7 +72,7 @@ impl Request {
         }
     }
 
-    /// `f` is one of [`NAMES`].
+    /// Encodes the request as an operation. `f` must be one of [`NAMES`].
     #[cfg_attr(not(feature = "formats"), expect(dead_code))]
     pub fn to_op(&self, f: &str) -> Op {
         let position = NAMES.iter().position(|name| *name == f);

@@ -1,4 +1,4 @@
-//! Compares what clients were told with what the lists finally held.
+//! Compares the outcomes that clients observed with the final contents of the lists.
 
 use super::lists::{Append, AppendOutcome, List, Read};
 use super::{Judgement, LedgerFigures, LostAppend, NAMED};
@@ -7,7 +7,7 @@ use crate::explain::words::ms;
 use crate::history::Event;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// An acknowledgement in the life of a ledger.
+/// An acknowledged append, and whether it was lost.
 struct Acknowledgement<'a> {
     by: &'a Event,
     key: &'a Key,
@@ -17,15 +17,15 @@ struct Acknowledgement<'a> {
     read: u64,
 }
 
-/// The life of one ledger, over all its lists that were finally read.
+/// The acknowledgements of one ledger, across all of its lists that have a final read.
 #[derive(Default)]
 struct Life<'a> {
-    /// When its first append was invoked.
+    /// The invocation time of the ledger's first append.
     began: Option<u64>,
     acknowledgements: Vec<Acknowledgement<'a>>,
 }
 
-/// Cases of each kind of violation.
+/// The violations found, by kind.
 #[derive(Default)]
 struct AllCases {
     duplicated: Cases,
@@ -39,9 +39,9 @@ struct AllCases {
 #[derive(Default)]
 struct Cases {
     count: u64,
-    /// The first cases in words.
+    /// Descriptions of the first few cases.
     told: Vec<String>,
-    /// Events of the operations that show the first one, by index.
+    /// Event indices of the operations involved in the first case.
     events: Vec<u64>,
 }
 
@@ -54,7 +54,7 @@ pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgem
         figures.lists += 1;
         let life = lives.entry(group(key)).or_default();
         count_outcomes(list, &mut figures);
-        // Without a final read, the longest read is what the others are compared with.
+        // Without a final read, the longest read serves as the reference.
         let finals = list.final_reads();
         let last = finals.iter().copied().max_by_key(|read| read.items.len());
         let last = last.map(|last| list.extended(last));
@@ -81,7 +81,7 @@ pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgem
     let (violations, operations) = violations(&figures, &lost, read, cases);
     let unknown = match unread {
         Some(key) => Some(format!(
-            "{} of {} lists were never read after the last append, so nothing can be said of them; the first: key {key}",
+            "{} of {} lists could not be checked because they were not read after the last append; the first is key {key}",
             figures.unread_lists, figures.lists
         )),
         None if figures.acknowledged == 0 => Some("no append was acknowledged".to_owned()),
@@ -106,7 +106,7 @@ fn count_outcomes(list: &List<'_>, figures: &mut LedgerFigures) {
     }
 }
 
-/// Each number of the final read: was it appended, not declared failed, once, in order?
+/// Checks that each element of the final read was appended, did not fail, appears once, and is in order.
 fn judge_final(
     key: &Key,
     list: &List<'_>,
@@ -115,7 +115,7 @@ fn judge_final(
     cases: &mut AllCases,
 ) {
     let mut seen = HashSet::with_capacity(last.items.len());
-    // Of what stands before, the append that was invoked last.
+    // The append that was invoked last, among the preceding elements.
     let mut latest: Option<&Append<'_>> = None;
     for value in last.items {
         if !seen.insert(*value) {
@@ -158,7 +158,7 @@ fn judge_final(
                     let events = appends.into_iter().chain([last.event.index]);
                     cases.out_of_order.add(events, || {
                         format!(
-                            "{value} in key {key} stands after {}, which was invoked only at {} when {value} was already acknowledged",
+                            "{value} in key {key} comes after {}, whose append began at {}, when {value} was already acknowledged",
                             before.value,
                             at(before.invocation)
                         )
@@ -195,8 +195,8 @@ fn live<'a>(
     }
 }
 
-/// Counts what was lost, and how much time the longest loss of one ledger spans. With the index of the final read that
-/// lacks the first.
+/// Counts the lost appends and measures the longest loss in one ledger. Returns the first lost appends, and the index
+/// of the final read that misses the first one.
 fn judge_lives(
     lives: BTreeMap<Key, Life<'_>>,
     figures: &mut LedgerFigures,
@@ -234,16 +234,16 @@ fn judge_lives(
     (lost, read)
 }
 
-/// What a client could already know of a list when it began to read it.
+/// The prefix of a list that a read must include, given what completed before it began.
 #[derive(Clone, Copy, Default)]
 struct Known<'l, 'h> {
-    /// Of the acknowledged appends that survive, the one that stands last, with its place.
+    /// The surviving acknowledged append with the highest position in the list, and that position.
     append: Option<(usize, &'l Append<'h>)>,
-    /// The longest read that had ended.
+    /// The longest read that had completed.
     read: Option<&'l Read<'h>>,
 }
 
-/// Each read against what the list finally held, and against what its client could already know.
+/// Checks each read against the final list, and against the operations that completed before it began.
 fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut AllCases) {
     let place: HashMap<i64, usize> = reference
         .items
@@ -251,7 +251,7 @@ fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
         .enumerate()
         .map(|(i, v)| (*v, i))
         .collect();
-    // Acknowledged appends that survive, in the order of acknowledgement.
+    // The surviving acknowledged appends, in acknowledgement order.
     let mut acknowledged: Vec<(usize, usize, &Append<'_>)> = list
         .appends
         .values()
@@ -259,8 +259,8 @@ fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
         .collect();
     acknowledged.sort_by_key(|(at, ..)| *at);
     let mut acknowledged = acknowledged.into_iter().peekable();
-    // Reads by completion, to know the longest that ended before another began. Those that saw what was
-    // not kept are blamed for that, not the reads after them.
+    // Sort reads by completion to find the longest one that precedes each read. Exclude reads that contradict the final
+    // list: they are at fault, not the reads after them.
     let mut ended: Vec<&Read<'_>> = list
         .reads
         .iter()
@@ -288,13 +288,13 @@ fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
     }
 }
 
-/// How many numbers of a read stand at the same places in another.
+/// Returns the length of the common prefix of two reads.
 fn kept(read: &Read<'_>, reference: &Read<'_>) -> usize {
     let pairs = read.items.iter().zip(reference.items);
     pairs.take_while(|(a, b)| a == b).count()
 }
 
-/// A read is blamed for the first of these faults only: their order matters.
+/// Checks one read. Only the first matching violation is recorded, so the order of the checks matters.
 fn judge_read(
     key: &Key,
     (list, reference): (&List<'_>, &Read<'_>),
@@ -317,15 +317,15 @@ fn judge_read(
             let (who, found) = (who(), read.items[same]);
             match reference.items.get(same) {
                 Some(instead) if read.is_final => format!(
-                    "{who} read {found} in place {} of key {key}, where process {} finally read {instead}",
+                    "{who} read {found} at position {} of key {key}, where the final read by process {} has {instead}",
                     same + 1,
                     reference.event.process
                 ),
                 Some(instead) => format!(
-                    "{who} read {found} in place {} of key {key}, where {instead} stands at the end",
+                    "{who} read {found} at position {} of key {key}, where the final list has {instead}",
                     same + 1
                 ),
-                None => format!("{who} read {found} in key {key}, which is gone at the end"),
+                None => format!("{who} read {found} in key {key}, which is missing from the final list"),
             }
         });
     } else if let Some((place, append)) = known.append.filter(|(place, _)| *place >= length) {
@@ -343,7 +343,7 @@ fn judge_read(
         let events = [before.event.index, read.event.index];
         cases.stale.add(events, || {
             format!(
-                "{} read {length} numbers in key {key} after process {} had read {} at {}",
+                "{} read a list of length {length} in key {key} after process {} had read one of length {} at {}",
                 who(),
                 before.event.process,
                 before.items.len(),
@@ -358,12 +358,13 @@ fn judge_read(
     {
         cases.phantom.add([read.event.index], || {
             let who = who();
-            format!("{value} in key {key}, read by {who} before anybody appended it")
+            format!("{value} in key {key}, read by {who} before it was appended")
         });
     }
 }
 
-/// The violations in words, and the events that show the first; `read`: the final read that lacks what is `lost`.
+/// Returns a description of each kind of violation, and the events of the first one. `read` is the index of the final
+/// read that misses the first of `lost`.
 fn violations(
     figures: &LedgerFigures,
     lost: &[LostAppend],
@@ -377,7 +378,7 @@ fn violations(
             _ => format!(" (written within {:.3} s)", figures.lost_span_seconds),
         };
         violations.push(format!(
-            "{} acknowledged {} missing from the final reads{span}; the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
+            "lost write: {} acknowledged {} missing from the final reads{span}; the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
             figures.lost,
             if figures.lost == 1 { "append is" } else { "appends are" },
             first.process,
@@ -389,12 +390,12 @@ fn violations(
         events.extend([Some(first.index), read].into_iter().flatten());
     }
     let kinds = [
-        (cases.failed_survived, "appends declared failed are there"),
-        (cases.phantom, "numbers are there that nobody had appended"),
-        (cases.duplicated, "numbers are there more than once"),
-        (cases.out_of_order, "appends are out of order"),
-        (cases.contradicted, "reads saw what the list did not keep"),
-        (cases.stale, "reads were stale"),
+        (cases.failed_survived, "failed appends that took effect"),
+        (cases.phantom, "elements that were never appended"),
+        (cases.duplicated, "duplicate elements"),
+        (cases.out_of_order, "appends out of order"),
+        (cases.contradicted, "reads that contradict the final list"),
+        (cases.stale, "stale reads"),
     ];
     for (cases, what) in kinds {
         let count = cases.count;
@@ -423,7 +424,7 @@ impl Cases {
 fn whose(append: &Append<'_>) -> String {
     let (what, event) = match append.outcome {
         AppendOutcome::Acknowledged { by, .. } => ("acknowledged to", by),
-        AppendOutcome::Failed => ("declared failed to", append.invocation),
+        AppendOutcome::Failed => ("reported as failed to", append.invocation),
         AppendOutcome::Unknown => ("invoked by", append.invocation),
     };
     format!(

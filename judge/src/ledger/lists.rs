@@ -1,4 +1,4 @@
-//! What happened to each list: its appends by number, its reads in order.
+//! Groups a history's appends and reads by list.
 
 use crate::history::{Event, Operation};
 use crate::{History, Key, Op, Phase, Ret};
@@ -33,9 +33,10 @@ pub struct Read<'a> {
     pub completed_at: usize,
     pub event: &'a Event,
     pub items: &'a [i64],
-    /// Invoked after every append of the history was, and after those to its list were acknowledged.
+    /// Whether the read was invoked after all appends in the history were invoked, and after the last acknowledged
+    /// append to its own list.
     pub is_final: bool,
-    /// Invoked after the last thing that the nemesis did.
+    /// Whether the read was invoked after the last nemesis event.
     pub after_faults: bool,
 }
 
@@ -49,8 +50,8 @@ impl<'a> Append<'a> {
 }
 
 impl List<'_> {
-    /// The reads that tell what the list finally held, in their order. Processes may ask different servers, so the last
-    /// word of each counts, unless a fault came between it and the last of all.
+    /// Returns the reads that determine the list's final contents, in order. Processes may query different servers, so
+    /// each one's last read counts, unless a fault occurred between it and the last read overall.
     pub fn final_reads(&self) -> Vec<&Read<'_>> {
         let mut heard = HashSet::new();
         let mut reads = Vec::new();
@@ -63,8 +64,8 @@ impl List<'_> {
         reads
     }
 
-    /// A final read, or the longest that may have come after it and goes on from it: an append of unknown outcome may take
-    /// effect between the two.
+    /// Returns the longest read that extends `last` and may have taken effect after it, or `last` itself. An append
+    /// with an unknown outcome may take effect between the two.
     pub fn extended<'l>(&'l self, last: &'l Read<'l>) -> &'l Read<'l> {
         let later = self.reads.iter().filter(|read| {
             read.completed_at > last.invoked_at && read.items.starts_with(last.items)
@@ -76,7 +77,7 @@ impl List<'_> {
     }
 }
 
-/// Collects the lists of a history; an error says why it can't be judged.
+/// Collects the lists of a history. An error gives the reason why the history cannot be checked.
 pub fn collect(
     history: &History,
     wanted: fn(&Key) -> bool,
@@ -98,7 +99,7 @@ pub fn collect(
                 let known = lists.entry(key).or_default().appends.insert(*value, append);
                 if let Some(first) = known {
                     return Err(format!(
-                        "{value} is appended to key {key} twice (index {} and {}); only numbers used once tell what was lost",
+                        "{value} is appended to key {key} twice (index {} and {}); values must be unique to detect losses",
                         first.invocation.index, operation.invocation.index
                     ));
                 }

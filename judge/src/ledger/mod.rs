@@ -1,22 +1,20 @@
-//! Durability: what was acknowledged must still be there. The source of RPO.
+//! The durability checker: acknowledged writes must survive. It also provides the data for the RPO.
 //!
-//! Clients append numbers to lists, each number to its list once, and read the lists when everything
-//! has recovered. The judgement compares the longest such read of each list with what the clients were
-//! told:
+//! Clients append unique numbers to lists, and read the lists after the system has recovered. A *final* read is one
+//! that was invoked after every append in the history. The longest final read of each list is compared with the
+//! outcomes that the clients observed:
 //!
-//! - an acknowledged append must be in it, once. It is *lost* if no final read has it; a read that lacks what
-//!   another has is *stale*;
-//! - an append that was acknowledged before another was invoked must precede it;
-//! - an append of unknown outcome may be in it or not, and anywhere after what preceded it: it may take
-//!   effect late;
-//! - an append that was declared failed must not be in it, nor a number that nobody appended.
+//! - An acknowledged append must appear exactly once. It is *lost* if no final read contains it. A read that misses an
+//!   element that another one contains is *stale*.
+//! - An append that was acknowledged before another was invoked must precede it.
+//! - An append with an unknown outcome may be absent, or appear anywhere after the appends that preceded it, because it
+//!   may take effect late.
+//! - A failed append must not appear, nor a number that was never appended.
 //!
-//! As lists only grow, every read during the run must be a beginning of the final list, must hold what
-//! was acknowledged before it was asked for, and must be no shorter than a read that ended before it
-//! began.
+//! Lists only grow, so every read during the run must be a prefix of the final list, must contain every append
+//! acknowledged before it was invoked, and must be at least as long as every read that completed before it began.
 //!
-//! A *final* read is one that was invoked after every append of the history. `lists` collects what
-//! happened to each list, `judge` compares, this file says it.
+//! `lists` groups the operations by list, `analysis` compares them, and this file builds the verdict.
 
 mod judge;
 mod lists;
@@ -25,65 +23,64 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret};
 use serde::Serialize;
 
-/// How many offending operations a verdict names.
+/// Maximum number of offending operations to list for each kind of violation.
 const NAMED: usize = 5;
 
-/// Judges the `append` and `list` operations of a history.
+/// Checks the `append` and `list` operations of a history.
 #[derive(Clone, Copy, Debug)]
 pub struct Ledger {
     group: fn(&Key) -> Key,
     wanted: fn(&Key) -> bool,
 }
 
-/// What was kept and what was lost, in numbers. Counts are appends unless they say otherwise.
+/// Durability statistics. Counts refer to appends unless stated otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct LedgerFigures {
     pub ledgers: u64,
     pub lists: u64,
-    /// Lists without a successful final read: nothing is said of them.
+    /// Lists without a successful final read, which cannot be checked.
     pub unread_lists: u64,
     pub acknowledged: u64,
-    /// Acknowledged but gone.
+    /// Appends that were acknowledged but are missing from the final reads.
     pub lost: u64,
-    /// The longest stretch of acknowledged work that is gone from one ledger: from the last
-    /// acknowledgement before it that survived (or the ledger's beginning) to its last
-    /// acknowledgement.
+    /// The longest interval of acknowledged work lost from one ledger. It extends from the last surviving
+    /// acknowledgement before the loss (or the ledger's first append) to the last lost acknowledgement.
     pub lost_seconds: f64,
-    /// From the first acknowledgement of what is gone to the last, over all ledgers: of one loss, the least that it
-    /// can have been, however far apart acknowledgements come.
+    /// The time from the first to the last lost acknowledgement, across all ledgers. For a single loss this is a lower
+    /// bound that does not depend on the rate of acknowledgements.
     pub lost_span_seconds: f64,
-    /// Of unknown outcome, and those of them that turned out to have happened.
+    /// Appends with an unknown outcome. `unacknowledged_survived` counts those of them that took effect.
     pub unacknowledged: u64,
     pub unacknowledged_survived: u64,
-    /// Declared failed, yet there.
+    /// Appends that were reported as failed but took effect.
     pub failed_survived: u64,
-    /// There more than once.
+    /// Extra occurrences of elements that appear more than once.
     pub duplicated: u64,
-    /// There, but after what was appended later.
+    /// Appends that appear after an append that began later.
     pub out_of_order: u64,
-    /// Numbers that nobody appended to this list, or not yet.
+    /// Numbers that were read before they were appended to the list, or were never appended.
     pub phantom: u64,
-    /// Reads that lacked what had been acknowledged, or read, before.
+    /// Reads that miss an element that had already been acknowledged or read.
     pub stale_reads: u64,
-    /// Reads that are no beginning of what the list finally held.
+    /// Reads that are not a prefix of the final list.
     pub contradicted_reads: u64,
 }
 
-/// Figures with what is wrong, worst first.
+/// The result of a durability check: statistics and violations.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Judgement {
     pub figures: LedgerFigures,
-    /// One sentence for each kind of violation, with its first cases.
+    /// One sentence for each kind of violation with its first cases, most severe first.
     pub violations: Vec<String>,
-    /// Events of the operations that show the first of them, by index.
+    /// Event indices of the operations involved in the first violation.
     pub operations: Vec<u64>,
-    /// The first lost appends, in the order of their acknowledgement.
+    /// The first lost appends, in acknowledgement order.
     pub lost: Vec<LostAppend>,
-    /// Why nothing can be said of some of it.
+    /// The reason why some or all of the history could not be checked.
     pub unknown: Option<String>,
 }
 
-/// An acknowledged append that is gone.
+/// An acknowledged append that was lost.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct LostAppend {
     pub process: u64,
@@ -101,7 +98,7 @@ impl Default for Ledger {
 }
 
 impl Ledger {
-    /// Takes each list for a ledger of its own.
+    /// Creates a checker that treats each list as a separate ledger.
     pub fn new() -> Self {
         Self {
             group: Key::clone,
@@ -109,18 +106,17 @@ impl Ledger {
         }
     }
 
-    /// Takes the lists for which `group` gives the same key for one ledger, so that lost time is
-    /// measured across them.
+    /// Treats lists that `group` maps to the same key as one ledger, so that lost time is measured across them.
     pub fn grouped(self, group: fn(&Key) -> Key) -> Self {
         Self { group, ..self }
     }
 
-    /// Judges only these lists.
+    /// Restricts the check to the lists for which `wanted` returns true.
     pub fn only(self, wanted: fn(&Key) -> bool) -> Self {
         Self { wanted, ..self }
     }
 
-    /// The judgement with typed figures; [`check`](Checker::check) makes a verdict of it.
+    /// Checks a history and returns typed results. [`check`](Checker::check) converts them to a verdict.
     pub fn judge(&self, history: &History) -> Judgement {
         match lists::collect(history, self.wanted) {
             Ok(lists) => judge::judge(&lists, self.group),
@@ -141,7 +137,7 @@ impl Checker for Ledger {
         matches!(op, Op::Append { .. } | Op::List { .. })
     }
 
-    /// Linear in the length of the history, apart from sorting: the budget is not used.
+    /// Ignores the budget: apart from sorting, the check is linear in the length of the history.
     fn check(&self, history: &History, _budget: Budget) -> Verdict {
         let judgement = self.judge(history);
         let mut verdict = match (judgement.violations.first(), judgement.unknown) {

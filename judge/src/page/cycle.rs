@@ -1,33 +1,32 @@
-//! Transactions that depend on one another in a circle: one below the other, an arrow with its reason
-//! between each two, and the last arrow back to the first. Anomalies without a cycle are the same boxes
-//! without arrows.
+//! Draws a dependency cycle. Transactions are stacked boxes joined by labelled arrows, and the last arrow leads back to
+//! the first box. Anomalies without a cycle are drawn as boxes without arrows.
 
 use super::text;
 use crate::explain::{Anomaly, CycleStep};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Picture, Side};
 
-/// The way back runs here, left of the boxes.
+/// The x coordinate of the return arrow, to the left of the boxes.
 const RAIL: i32 = 18;
 const BOX: i32 = 38;
 const LINE: i32 = 17;
 const PADDING: i32 = 9;
-/// Where the arrows between boxes stand.
+/// The x coordinate of the arrows between boxes.
 const ARROW: i32 = BOX + 26;
 const HEAD: i32 = 5;
 const NARROWEST: i32 = 416;
-/// The name of a dependency, right of its arrow, and the reason right of that.
+/// The x coordinate of a dependency's name. Its evidence follows at `WHY`.
 const NAME: i32 = ARROW + 14;
 const NAME_WIDTH: i32 = 62;
 const WHY: i32 = NAME + NAME_WIDTH + 8;
 
-/// A transaction, and why the next one must come after it.
+/// The layout of a transaction and its outgoing dependency.
 struct Row<'a> {
     step: &'a CycleStep,
     lines: Vec<String>,
     top: i32,
     bottom: i32,
     why: Vec<String>,
-    /// Where the next one begins.
+    /// The y coordinate at which the next row starts.
     end: i32,
 }
 
@@ -38,7 +37,7 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Picture {
         let boxed = text_left + text::width(said(step)) + PADDING + 4;
         boxed.max(WHY + text::width(&step.why) + 2)
     });
-    // No wider than its texts, with some air.
+    // Shrink to the widest text plus a margin.
     let width = width.min((longest.fold(0, i32::max) * 11 / 10).max(NARROWEST));
     let mut end = 4;
     let rows = anomaly.steps.iter().map(|step| {
@@ -76,24 +75,23 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Picture {
             transaction(canvas, row);
             if let Some(edge) = &row.step.edge {
                 let (color, line) = look(edge);
-                match at + 1 == rows.len() {
-                    true => way_back(
+                if at + 1 == rows.len() {
+                    way_back(
                         canvas,
                         rows[0].top + (rows[0].bottom - rows[0].top) / 2,
                         row,
                         color,
                         line,
-                    ),
-                    false => {
-                        canvas.path([(ARROW, row.bottom), (ARROW, row.end - HEAD)], color, line);
-                        let (left, right) = (ARROW - HEAD, ARROW + HEAD);
-                        let above = row.end - 2 * HEAD;
-                        canvas.area(
-                            [(ARROW, row.end), (left, above), (right, above)],
-                            color,
-                            1.0,
-                        );
-                    }
+                    )
+                } else {
+                    canvas.path([(ARROW, row.bottom), (ARROW, row.end - HEAD)], color, line);
+                    let (left, right) = (ARROW - HEAD, ARROW + HEAD);
+                    let above = row.end - 2 * HEAD;
+                    canvas.area(
+                        [(ARROW, row.end), (left, above), (right, above)],
+                        color,
+                        1.0,
+                    );
                 }
                 dependency(canvas, row, edge, color);
             }
@@ -105,7 +103,7 @@ fn name(step: &CycleStep) -> String {
     format!("T{}", step.index)
 }
 
-/// What a transaction did, without its name.
+/// Returns a transaction's text without its leading name.
 fn said(step: &CycleStep) -> &str {
     let rest = step.text.strip_prefix(&name(step));
     rest.map_or(&step.text, |rest| rest.trim_start_matches(':').trim_start())
@@ -136,7 +134,7 @@ fn transaction(canvas: &mut Canvas, row: &Row<'_>) {
     });
 }
 
-/// The name of a dependency and its reason, beside the arrow.
+/// Draws the name of a dependency and its evidence beside the arrow.
 fn dependency(canvas: &mut Canvas, row: &Row<'_>, edge: &str, color: Color) {
     let lines = row.why.len().max(1) as i32;
     let first = (row.bottom + row.end) / 2 - (lines - 1) * LINE / 2;
@@ -158,7 +156,7 @@ fn dependency(canvas: &mut Canvas, row: &Row<'_>, edge: &str, color: Color) {
     }
 }
 
-/// The arrow from the last transaction to the first.
+/// Draws the arrow from the last transaction back to the first.
 fn way_back(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line: Line) {
     let below = last.end - 6;
     let way = [
@@ -177,7 +175,7 @@ fn way_back(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line: Li
     );
 }
 
-/// By the kind of dependency; its name stands beside it.
+/// Returns the color and line style for a type of dependency.
 fn look(edge: &str) -> (Color, Line) {
     match edge {
         "ww" => (Color::Blue, Line::Solid(2)),

@@ -1,4 +1,4 @@
-//! What all pages of shakedown have around their content.
+//! The HTML skeleton and styles shared by all of shakedown's pages.
 
 use crate::Validity;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -7,7 +7,7 @@ pub fn style() -> String {
     [super::draw::STYLE, super::sheet::STYLE, super::style::STYLE].concat()
 }
 
-/// The verdict as a word with a sign.
+/// Renders a verdict as a badge with a symbol and a word.
 pub fn badge(valid: Validity) -> Markup {
     let sign = match valid {
         Validity::Valid => "✓",
@@ -19,7 +19,7 @@ pub fn badge(valid: Validity) -> Markup {
     }
 }
 
-/// A page that needs nothing besides itself. It runs at most one script, which comes with its hash for the policy.
+/// Renders a self-contained page. It may run one script, given with its hash for the content security policy.
 pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) -> String {
     let scripts = script
         .as_ref()
@@ -29,7 +29,7 @@ pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) ->
         scripts.unwrap_or_default()
     );
     let head = html! {
-        // Nothing is loaded from anywhere, whatever a recorded text may say.
+        // Forbid loading external resources, even if recorded text contains markup.
         meta http-equiv="Content-Security-Policy" content=(policy);
         title { (title) }
         style { (PreEscaped(style())) }
@@ -38,7 +38,7 @@ pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) ->
     around(head, html! { (content) (script) })
 }
 
-/// Any page, with what it adds to the head.
+/// Wraps `head` and `body` in an HTML document.
 pub fn around(head: Markup, body: Markup) -> String {
     let page = html! {
         (DOCTYPE)

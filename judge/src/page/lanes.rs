@@ -1,5 +1,5 @@
-//! Operations over time, a lane for each process: numbers give the longest legal order, red is the
-//! operation that can't follow, the strip below tells the state, bands behind are faults.
+//! Draws a timeline of operations with one lane per process. Numbers give the longest legal order, the offending
+//! operation is red, a strip below shows the state, and background bands mark faults.
 
 use super::layout::{Layout, Point};
 use super::{text, words};
@@ -9,13 +9,13 @@ use crate::page::draw::{Canvas, Color, Font, Frame, Line, Picture, Side};
 
 const LANE: i32 = 48;
 const BAR: i32 = 20;
-/// From the top of a lane to its bar; the label stands above.
+/// Offset of a bar from the top of its lane. The label goes above the bar.
 const BAR_TOP: i32 = 19;
 const LINE: i32 = 16;
 const FAULT_LINE: i32 = 15;
-/// Below this width names of processes are short.
+/// Process names are abbreviated below this width.
 const NARROW: i32 = 600;
-/// What the operation that can't follow could have found.
+/// The font for the states that the offending operation could have observed.
 const FINDING: Font = Font {
     size: 13.0,
     color: Color::Red,
@@ -25,16 +25,19 @@ const FINDING: Font = Font {
 pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Picture {
     let narrow = width < NARROW;
     let operations = &explanation.operations;
-    // Who begins first stands at the top: then the eye goes down with the time.
+    // Order lanes by first invocation, so that time runs from top left to bottom right.
     let mut processes: Vec<u64> = Vec::new();
     for one in operations {
         if !processes.contains(&one.process) {
             processes.push(one.process);
         }
     }
-    let name = |process: &u64| match narrow {
-        true => format!("p{process}"),
-        false => format!("process {process}"),
+    let name = |process: &u64| {
+        if narrow {
+            format!("p{process}")
+        } else {
+            format!("process {process}")
+        }
     };
     let names = processes.iter().map(|one| text::width(&name(one)));
     let layout = Layout::of(explanation, names.fold(40, i32::max) + 8, width);
@@ -45,7 +48,7 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
     let place = explanation.place.as_ref();
     let finding = place.map(|place| {
         let stuck = &operations[place.stuck];
-        // Larger and bolder than other texts.
+        // Wrap earlier, because this font is larger and bold.
         text::wrap(
             &format!("✗ {}: {}", stuck.label, words::found(place)),
             room * 5 / 6,
@@ -85,7 +88,7 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
             canvas.line((layout.left, y), (layout.right, y), Color::Grid);
         }
         if let Some(place) = place {
-            // From the numbers down to the states.
+            // Connect each linearization point to the state strip.
             for point in &layout.points {
                 let from = lane_of(operations[point.operation].process) + BAR_TOP + BAR / 2;
                 let line = [(point.x, from), (point.x, states_top + 20)];
@@ -103,9 +106,10 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
         }
         times(canvas, &layout);
         lines(canvas, &finding, finding_top, FINDING);
-        let hint = match narrow {
-            true => "Tap an operation for its details.",
-            false => "Point at an operation, or go to it with the tab key, for its details.",
+        let hint = if narrow {
+            "Tap an operation for its details."
+        } else {
+            "Hover over an operation, or select it with the Tab key, for details."
         };
         canvas.group("hint", "", |canvas| {
             lines(canvas, &[hint.to_owned()], details_top, Font::SMALL)
@@ -126,7 +130,7 @@ fn color_of(point: &Point) -> Color {
     }
 }
 
-/// A bar from invocation to completion with its label above and its number in it.
+/// Draws a bar from invocation to completion, with its label above and its number inside.
 fn operation(canvas: &mut Canvas, operations: &[Shown], at: usize, layout: &Layout, top: i32) {
     let one = &operations[at];
     let (from, to) = (layout.x[one.invoked_at], layout.end_of(one.completed_at));
@@ -139,7 +143,7 @@ fn operation(canvas: &mut Canvas, operations: &[Shown], at: usize, layout: &Layo
         &format!("{}{ending}", one.label),
         layout.room(one, operations),
     );
-    // All of the lane can be pointed at.
+    // A nearly transparent rectangle extends the hover area to the full height of the lane.
     let wide = (from, to.max(from + text::width(&label)));
     canvas.bar(wide, (top, top + LANE - 4), Color::Page, 0.01);
     let (inside, outline, line) = match one.fate {
@@ -155,15 +159,16 @@ fn operation(canvas: &mut Canvas, operations: &[Shown], at: usize, layout: &Layo
     }
     match one.completed_at {
         Some(_) => canvas.outline((from, to), (above, below), outline, line),
-        // Open to the right: it may take effect at any time from here on.
+        // Leave the right side open: the operation may take effect at any later time.
         None => {
             let around = [(to, above), (from, above), (from, below), (to, below)];
             canvas.path(around, outline, line);
         }
     }
-    let font = match one.stuck {
-        true => Font::NAME.color(Color::Red).bold(),
-        false => Font::NAME,
+    let font = if one.stuck {
+        Font::NAME.color(Color::Red).bold()
+    } else {
+        Font::NAME
     };
     canvas.label(label, (from, top + 9), font, Side::Left);
     let middle = (above + below) / 2;
@@ -189,12 +194,12 @@ fn wrong(canvas: &mut Canvas, at: (i32, i32)) {
     canvas.cross(at, 3, Color::Page);
 }
 
-/// The states that follow one another, each from the number that brings it to the next.
+/// Draws the state strip. Each state starts at the linearization point that produces it.
 fn states(canvas: &mut Canvas, place: &LongestOrder, layout: &Layout, top: i32) {
     let mut pieces: Vec<(i32, &str)> = vec![(layout.left, place.initial.as_str())];
     for point in &layout.points {
         let taken = point.number.and_then(|number| place.order.get(number - 1));
-        // What changes nothing begins nothing.
+        // An operation that leaves the state unchanged does not start a new segment.
         match (taken, pieces.last()) {
             (Some(taken), Some((_, before))) if taken.after != *before => {
                 pieces.push((point.x, &taken.after));
@@ -225,7 +230,7 @@ fn states(canvas: &mut Canvas, place: &LongestOrder, layout: &Layout, top: i32) 
     }
 }
 
-/// Bands behind the lanes, each with its name in a line of its own.
+/// Draws each fault as a band behind the lanes, with its name on a separate line.
 fn faults(canvas: &mut Canvas, faults: &[FaultSpan], layout: &Layout) {
     for (row, fault) in faults.iter().enumerate() {
         let (from, to) = layout.span(fault.from_at, fault.to_at);
@@ -236,18 +241,19 @@ fn faults(canvas: &mut Canvas, faults: &[FaultSpan], layout: &Layout) {
         canvas.group("", &told, |canvas| {
             let bottom = canvas.frame.bottom;
             canvas.bar((from, to), (top, bottom), fault.color.into(), 0.15);
-            let (text, x, side) = match room > 60 {
-                true => (text::clip(&fault.name, room), from + 4, Side::Left),
-                false => (fault.name.clone(), to - 4, Side::Right),
+            let (text, x, side) = if room > 60 {
+                (text::clip(&fault.name, room), from + 4, Side::Left)
+            } else {
+                (fault.name.clone(), to - 4, Side::Right)
             };
             canvas.label(text, (x, top + 7), Font::SMALL, side);
         });
     }
 }
 
-/// Times under the lanes, where there is room for them.
+/// Draws as many timestamps as fit below the lanes.
 fn times(canvas: &mut Canvas, layout: &Layout) {
-    // A history without times.
+    // The history has no timestamps.
     if layout.times.iter().all(|time| *time == 0) {
         return;
     }
@@ -255,7 +261,7 @@ fn times(canvas: &mut Canvas, layout: &Layout) {
     let (mut free_from, mut last) = (0, String::new());
     for (x, time) in layout.x.iter().copied().zip(&layout.times) {
         let told = moment(*time);
-        // Smaller than what is on the lanes.
+        // The font is smaller than the one used in the lanes.
         let half = text::width(&told) * 23 / 50;
         if x - half >= free_from && x + half <= layout.width() && told != last {
             canvas.line((x, y - 2), (x, y + 3), Color::Muted);

@@ -1,36 +1,36 @@
-//! Places over time: each event of the drawn operations gets an x, in the order in which they happened.
+//! Timeline layout: assigns an x coordinate to each event of the drawn operations.
 //!
-//! The order is exact, the distances are not: a few operations may lie microseconds or minutes apart, so
-//! every gap is as wide as what stands in it, and only room left over is given out by time.
+//! The order of events is exact, but distances are not to scale, because operations may be microseconds or minutes
+//! apart. Each gap is made wide enough for its content, and only the remaining space is distributed by elapsed time.
 
 use super::text;
 use crate::explain::{Explanation, LongestOrder, Shown};
 
-/// Room between two events, for the end of a bar and the beginning of the next.
+/// Minimum distance between two events, which separates adjacent bars.
 const GAP: i32 = 12;
-/// Room for the number of an operation in a gap.
+/// Width of a numbered linearization point.
 const POINT: i32 = 24;
 const BAR_MIN: i32 = 30;
-/// Labels are cut to a third of the picture's width, or to this.
+/// Labels are clipped to a third of the diagram's width, but not below this width.
 const LABEL_MIN: i32 = 120;
 
 pub(super) struct Layout {
     pub left: i32,
     pub right: i32,
-    /// Of each event.
+    /// The x coordinate of each event.
     pub x: Vec<i32>,
     /// The time of each event, in nanoseconds.
     pub times: Vec<u64>,
-    /// Of each step of the legal order, with the stuck operation among them.
+    /// The steps of the legal order, including the offending operation.
     pub points: Vec<Point>,
 }
 
-/// Where an operation takes effect in the legal order.
+/// The linearization point of an operation.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Point {
     /// Position among the drawn operations.
     pub operation: usize,
-    /// Counts from 1; `None`: the one that can't follow.
+    /// The 1-based step number, or `None` for the offending operation.
     pub number: Option<usize>,
     pub x: i32,
 }
@@ -57,7 +57,7 @@ impl Layout {
         let mut points_in = vec![0i32; count];
         after.iter().for_each(|gap| points_in[*gap] += 1);
 
-        // From left to right, each event as near as what must stand before it allows.
+        // Place each event as far left as the preceding content allows.
         let mut x = vec![left + GAP; count];
         let mut end = left + GAP;
         for at in 0..count {
@@ -96,19 +96,19 @@ impl Layout {
         self.right + GAP
     }
 
-    /// Where a bar ends that never ended.
+    /// Returns the x coordinate of the end of a bar. A bar without a completion extends to the right edge.
     pub fn end_of(&self, completed_at: Option<usize>) -> i32 {
         completed_at.map_or(self.right, |at| self.x[at])
     }
 
-    /// How wide a label can be until the next operation of its lane.
+    /// Returns the width available for a label, up to the next operation in its lane.
     pub fn room(&self, one: &Shown, operations: &[Shown]) -> i32 {
         let next = next_in_lane(one, operations).map_or(self.width(), |at| self.x[at] - GAP / 2);
         next - self.x[one.invoked_at]
     }
 
-    /// From where to where a fault lasted that began and ended before the events of these places: never
-    /// at an event itself, and never nothing.
+    /// Returns the x range of a fault that began before event `from_at` and ended before event `to_at`. The ends lie
+    /// between events, and the range is not empty.
     pub fn span(&self, from_at: usize, to_at: usize) -> (i32, i32) {
         let within = |at: usize, tenths: i32| match at {
             0 => self.left,
@@ -118,7 +118,7 @@ impl Layout {
         (within(from_at, 3), within(to_at, 7))
     }
 
-    /// The points of one gap stand at even distances in it.
+    /// Spaces the linearization points evenly within each gap between events.
     fn put(&mut self, order: &[(usize, Option<usize>)], after: &[usize]) {
         for (position, ((operation, number), gap)) in order.iter().zip(after).enumerate() {
             let in_gap =
@@ -135,7 +135,7 @@ impl Layout {
     }
 }
 
-/// The event at which the lane's next operation begins.
+/// Returns the invocation event of the next operation in the same lane.
 fn next_in_lane(one: &Shown, operations: &[Shown]) -> Option<usize> {
     operations
         .iter()
@@ -144,7 +144,7 @@ fn next_in_lane(one: &Shown, operations: &[Shown]) -> Option<usize> {
         .min()
 }
 
-/// The operations of the legal order with their numbers, and among them the one that can't follow.
+/// Returns the operations of the legal order with their numbers, with the offending operation inserted.
 fn in_order(place: &LongestOrder) -> Vec<(usize, Option<usize>)> {
     let mut order: Vec<(usize, Option<usize>)> = place
         .order
@@ -156,8 +156,8 @@ fn in_order(place: &LongestOrder) -> Vec<(usize, Option<usize>)> {
     order
 }
 
-/// For each operation of an order the event after which it stands: the last invocation up to it. An
-/// operation takes effect as early as those before it allow, so this is before its own completion.
+/// Returns the event that each linearization point follows: the latest invocation in the order so far. Each operation
+/// thus takes effect as early as possible, which is before its own completion.
 fn gaps_of(order: &[(usize, Option<usize>)], explanation: &Explanation) -> Vec<usize> {
     let mut latest = 0;
     order
@@ -169,7 +169,7 @@ fn gaps_of(order: &[(usize, Option<usize>)], explanation: &Explanation) -> Vec<u
         .collect()
 }
 
-/// Gives out what room is left over: longer times get more of it.
+/// Distributes the remaining width among the gaps, in proportion to the logarithm of their duration.
 fn spread(x: &mut [i32], times: &[u64], room: i32) {
     if room <= 0 || x.len() < 2 {
         return;

@@ -1,10 +1,9 @@
-//! Explanations of violations for people: a picture, the order of the operations in words, and how the
-//! evidence was checked. Part of the report of a run ([`section`]), and a page of its own ([`page`]).
+//! Renders explanations of violations as HTML: a diagram, the legal order as a table, and how the evidence was
+//! verified. [`section`] is embedded in a run's report, and [`page`] is a standalone page.
 //!
-//! `layout` gives every moment its place, `lanes` draws the operations over time, `cycle` draws
-//! transactions that depend on one another in a circle, `words` says the rest. Each picture is drawn
-//! twice, for a wide and for a narrow screen; the page shows the one that fits. There are no scripts:
-//! details appear on pointing and on keyboard focus by style alone.
+//! `layout` positions the events, `lanes` draws the timeline, `cycle` draws dependency cycles, and `captions` has the
+//! surrounding text. Each diagram is drawn for a wide and for a narrow screen, and CSS selects one. There are no
+//! scripts: CSS also shows details on hover and on keyboard focus.
 
 mod cycle;
 #[doc(hidden)]
@@ -27,21 +26,21 @@ use frame::{badge, document};
 use maud::{Markup, PreEscaped, html};
 use std::collections::BTreeMap;
 
-/// Widths that pictures are drawn for, in pixels: within the page at 1280 and at 480.
+/// Diagram widths in pixels, for viewports of 1280 and 480 pixels.
 const WIDE: i32 = 1080;
 const NARROW: i32 = 416;
 
-/// What a page is about.
+/// The history that a page describes.
 #[derive(Clone, Debug)]
 pub struct Source<'a> {
-    /// The name of the history's file.
+    /// The name of the history file.
     pub file: &'a str,
     pub model: &'a str,
-    /// Events in the history.
+    /// Number of events in the history.
     pub events: usize,
 }
 
-/// A self-contained page of the verdicts on one history, worst first, each invalid one explained.
+/// Renders a self-contained page of the verdicts for one history, worst first, with an explanation of each invalid one.
 pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String {
     let worst = verdicts.values().map(|verdict| verdict.valid).max();
     let worst = worst.unwrap_or(Validity::Unknown);
@@ -63,7 +62,7 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
                 h1 { (source.file) " as " (source.model) }
             }
             @if worst == Validity::Valid {
-                p.reason { "All " (shakedown_text::shown::count(source.events as u64)) " events were judged; nothing contradicts the model." }
+                p.reason { "All " (shakedown_text::shown::count(source.events as u64)) " events were checked, and no violation was found." }
             }
         }
         main {
@@ -73,7 +72,7 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
                     p.reason { (verdict.reason) }
                     @match Explanation::of(verdict) {
                         Some(explanation) => (section(&explanation)),
-                        None => p.note { "There is no picture: " (unexplained(verdict)) },
+                        None => p.note { "No diagram is available: " (unexplained(verdict)) },
                     }
                 }
             }
@@ -86,7 +85,7 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
                 }
             }
         }
-        footer { p { "Judged by shakedown. The model is told by " code { "shakedown list" } "." } }
+        footer { p { "Checked by shakedown. For a description of the model, run " code { "shakedown list" } "." } }
     };
     document(&title, content, None)
 }
@@ -94,10 +93,10 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
 fn unexplained(verdict: &Verdict) -> &str {
     let told = verdict.details.get("unexplained");
     told.and_then(|text| text.as_str())
-        .unwrap_or("the verdict was not explained")
+        .unwrap_or("no explanation was generated")
 }
 
-/// An explanation without its sentence, which stands above it.
+/// Renders an explanation without its summary sentence, which the caller prints above it.
 pub fn section(explanation: &Explanation) -> Markup {
     html! {
         div.explanation {
@@ -116,19 +115,19 @@ pub fn section(explanation: &Explanation) -> Markup {
             @if !explanation.history.is_empty() {
                 details {
                     summary { "These operations as a history file" }
-                    p.note { "Save it, and judge it by itself with " code { "shakedown check FILE --model MODEL" } "." }
+                    p.note { "To reproduce the violation, save this file and run " code { "shakedown check FILE --model MODEL" } "." }
                     pre { (explanation.history) }
                 }
             }
             details {
-                summary { "How to read the picture" }
+                summary { "How to read the diagram" }
                 (words::how_to_read(explanation))
             }
         }
     }
 }
 
-/// A picture in two widths, of which the page shows the one that fits.
+/// Renders a diagram at both widths. CSS shows the one that fits.
 fn figure(title: &str, draw: impl Fn(&str, i32) -> Picture) -> Markup {
     html! {
         figure {

@@ -1,4 +1,4 @@
-//! The look of the page. Colours are the roles of [`crate::page::draw::STYLE`].
+//! The base style sheet for all pages. Its color variables are defined in [`crate::page::draw::STYLE`].
 
 pub(crate) const STYLE: &str = r#"
 *{box-sizing:border-box}

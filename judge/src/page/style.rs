@@ -1,4 +1,4 @@
-//! The look of explanations, besides the colours of their pictures ([`crate::page::draw::STYLE`]).
+//! The style sheet for explanations. Its color variables are defined in [`crate::page::draw::STYLE`].
 
 pub(crate) const STYLE: &str = "\
 .explanation{max-width:1120px}\

@@ -1,8 +1,8 @@
-//! Text in pictures: how it is cut and broken.
+//! Clips and wraps text in diagrams.
 
 pub(super) use crate::page::draw::width;
 
-/// Cut to a width, with a sign that it was.
+/// Truncates text to a width in pixels, marking the cut with an ellipsis.
 pub(super) fn clip(text: &str, to: i32) -> String {
     let room = (to / width("x")).max(1) as usize;
     if text.chars().count() <= room {
@@ -13,7 +13,7 @@ pub(super) fn clip(text: &str, to: i32) -> String {
     cut
 }
 
-/// Broken between words into lines of a width. A longer word is a line of its own, cut.
+/// Wraps text at word boundaries to a width in pixels. A word that is too long is clipped on its own line.
 pub(super) fn wrap(text: &str, to: i32) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut line = String::new();

@@ -1,4 +1,4 @@
-//! What stands around the pictures: titles, the legal order step by step, the evidence, how to read it.
+//! The text around the diagrams: titles, the table of the legal order, the evidence and the legend.
 
 use crate::explain::words::moment;
 use crate::explain::{Anomaly, Explanation, LongestOrder, Witness};
@@ -6,9 +6,9 @@ use maud::{Markup, html};
 use shakedown_text::shown::capital;
 
 const STATES_MAX: usize = 6;
-/// Characters of a state that are told.
+/// Maximum number of characters of a state to print.
 const STATE_MAX: usize = 60;
-/// Of a long order only the last steps are told.
+/// Maximum number of steps to list on each side of the offending operation.
 const STEPS_MAX: usize = 14;
 
 pub(super) fn lanes_title(explanation: &Explanation) -> String {
@@ -16,15 +16,15 @@ pub(super) fn lanes_title(explanation: &Explanation) -> String {
     let beside = drawn.filter(|one| one.beside).count();
     let core = explanation.operations.len() - beside;
     let mut title = match (core, explanation.core.operations) {
-        (1, 0) => "One operation that the verdict names".to_owned(),
-        (n, 0) => format!("{n} operations that the verdict names"),
-        (1, 1) => "One operation that is wrong by itself".to_owned(),
-        (n, all) if n == all => format!("{n} operations that are wrong by themselves"),
-        (n, all) => format!("{n} of {all} operations that are wrong by themselves"),
+        (1, 0) => "The operation mentioned in the verdict".to_owned(),
+        (n, 0) => format!("The {n} operations mentioned in the verdict"),
+        (1, 1) => "Counterexample with 1 operation".to_owned(),
+        (n, all) if n == all => format!("Counterexample with {n} operations"),
+        (n, all) => format!("Counterexample with {all} operations ({n} shown)"),
     };
     if beside > 0 {
         title.push_str(&format!(
-            ", and {beside} more that the verdict names (grey)"
+            ", and {beside} more mentioned in the verdict (grey)"
         ));
     }
     if !explanation.object.is_empty() {
@@ -39,37 +39,39 @@ pub(super) fn anomaly_title(anomaly: &Anomaly) -> String {
     format!("{}{colon}{meaning}", anomaly.name)
 }
 
-/// What an anomaly is, for who meets its name for the first time.
+/// Returns a short description of an anomaly for readers who do not know its name.
 fn meaning(name: &str) -> &'static str {
     let plain = name
         .trim_end_matches("-process")
         .trim_end_matches("-realtime");
     match plain {
-        "G0" => "transactions overwrote one another in a circle",
-        "G1c" => "transactions saw or overwrote one another in a circle",
+        "G0" => "write cycle (transactions overwrote each other's writes)",
+        "G1c" => "circular information flow (transactions read or overwrote each other's writes)",
         "G-single" => {
-            "a transaction saw part of what others did, and missed what came before that part"
+            "read skew (a transaction saw some effects of other transactions but missed earlier ones)"
         }
         "G-nonadjacent" => {
-            "transactions missed one another's writes, in a circle that snapshots do not allow"
+            "a cycle with non-adjacent anti-dependencies, which snapshot isolation forbids"
         }
         "G2-item" | "G2" => {
-            "transactions did not see one another's writes, though one had to come first"
+            "anti-dependency cycle, such as write skew (transactions missed each other's writes)"
         }
-        "G1a" => "something was read that had been rolled back",
-        "G1b" => "something was read that was only an intermediate step",
-        "internal" => "a transaction contradicts itself",
-        "garbage-read" => "something was read that nobody wrote",
-        "duplicate-elements" => "an element is there twice",
+        "G1a" => "aborted read (a transaction read a write that was rolled back)",
+        "G1b" => "intermediate read (a transaction read another's non-final write)",
+        "internal" => "a transaction's read contradicts its own earlier reads or writes",
+        "garbage-read" => "a read returned a value that was never written",
+        "duplicate-elements" => "a read returned the same element twice",
         "incompatible-order" => "two reads saw different orders",
-        "lost-update" => "two transactions replaced the same version, and one of them is lost",
-        "dirty-update" => "something was built upon what had been rolled back",
-        "future-read" => "a transaction read what it wrote only later",
+        "lost-update" => {
+            "two transactions read and updated the same version, so one update is lost"
+        }
+        "dirty-update" => "a transaction updated a version that was rolled back",
+        "future-read" => "a transaction read one of its own later writes",
         _ => "",
     }
 }
 
-/// The longest legal order as a table, the operation that can't follow in its place.
+/// Renders the longest legal order as a table, with a row for the offending operation.
 pub(super) fn order(explanation: &Explanation, place: &LongestOrder) -> Markup {
     let first = place.before.saturating_sub(STEPS_MAX);
     let label = |operation: usize| {
@@ -81,10 +83,10 @@ pub(super) fn order(explanation: &Explanation, place: &LongestOrder) -> Markup {
         div.scroll { table.order {
             thead { tr { th.n { "#" } th { "the longest legal order of these operations" } th { "state after it" } } }
             tbody {
-                @if first > 0 { tr.faint { td {} td { (first + place.hidden) " operations before" } td {} } }
+                @if first > 0 { tr.faint { td {} td { (first + place.hidden) " omitted" } td {} } }
                 @else if place.hidden > 0 {
-                    tr.faint { td {} td { (place.hidden) " operations before" } td { (shortened(&place.initial)) } }
-                } @else { tr.faint { td {} td { "at first" } td { (shortened(&place.initial)) } } }
+                    tr.faint { td {} td { (place.hidden) " omitted" } td { (shortened(&place.initial)) } }
+                } @else { tr.faint { td {} td { "initial state" } td { (shortened(&place.initial)) } } }
                 @for (at, taken) in place.order.iter().enumerate().take(place.before).skip(first) {
                     tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
                 }
@@ -97,7 +99,7 @@ pub(super) fn order(explanation: &Explanation, place: &LongestOrder) -> Markup {
     }
 }
 
-/// What the operation that can't follow could have found.
+/// Describes the states that the offending operation could have observed.
 pub(super) fn found(place: &LongestOrder) -> String {
     let only = if place.complete {
         "can only be"
@@ -107,15 +109,17 @@ pub(super) fn found(place: &LongestOrder) -> String {
     let fits = match place.fitting.as_slice() {
         [] => String::new(),
         fitting => format!(
-            "it fits where the state is {}, but then the others can't follow",
+            "it is legal in state {}, but then the remaining operations are not",
             either(fitting)
         ),
     };
     match place.states.as_slice() {
-        [] if fits.is_empty() => "no order of the others leaves a place for it".to_owned(),
+        [] if fits.is_empty() => {
+            "it does not fit into any order of the other operations".to_owned()
+        }
         [] => fits,
-        states if fits.is_empty() => format!("the state there {only} {}", either(states)),
-        states => format!("the state there {only} {}; {fits}", either(states)),
+        states if fits.is_empty() => format!("the state at this point {only} {}", either(states)),
+        states => format!("the state at this point {only} {}; {fits}", either(states)),
     }
 }
 
@@ -131,7 +135,7 @@ fn either(states: &[String]) -> String {
     }
 }
 
-/// A long state by its beginning and its end.
+/// Abbreviates a long state by eliding its middle.
 fn shortened(state: &str) -> String {
     let chars: Vec<char> = state.chars().collect();
     if chars.len() <= STATE_MAX {
@@ -142,28 +146,27 @@ fn shortened(state: &str) -> String {
     format!("{begin} … {end}")
 }
 
-/// How small, how certain, and under which faults.
+/// Returns sentences on the size of the counterexample, its verification, and the active faults.
 pub fn evidence(explanation: &Explanation) -> Vec<String> {
     let core = &explanation.core;
     let mut lines = Vec::new();
     if core.operations > 0 {
         let of = format!(
-            "{} of the history's {} operations {} wrong by {}",
+            "The violation can be reproduced with {} of the history's {} {}",
             shakedown_text::shown::count(core.operations as u64),
             shakedown_text::shown::count(core.of as u64),
-            if core.operations == 1 { "is" } else { "are" },
-            if core.operations == 1 {
-                "itself"
+            if core.of == 1 {
+                "operation"
             } else {
-                "themselves"
-            }
+                "operations"
+            },
         );
         lines.push(match core.minimal {
             true if core.operations == 1 => format!("{of}."),
             true => format!(
-                "{of}: leave out any one, with those that depend on it, and the rest is legal."
+                "{of}. This is minimal: removing any of them, along with its dependents, leaves a legal history."
             ),
-            false => format!("{of}; there may be a smaller part."),
+            false => format!("{of}. A smaller counterexample may exist."),
         });
     }
     lines.extend(
@@ -180,7 +183,7 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
             None => "and was not healed".to_owned(),
         };
         lines.push(format!(
-            "Fault meanwhile: {}, from {} {until}.",
+            "Active fault: {}, from {} {until}.",
             fault.name,
             moment(fault.from)
         ));
@@ -190,30 +193,27 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
 
 pub(super) fn witness(witness: &Witness) -> String {
     match witness.confirmed {
-        true if witness.independent => format!("Checked again by other means: {}.", witness.text),
-        true => format!("Judged once more: {}.", witness.text),
-        false => format!("Not confirmed by a second look: {}.", witness.text),
+        true if witness.independent => format!("Verified independently: {}.", witness.text),
+        true => format!("Rechecked: {}.", witness.text),
+        false => format!("Not confirmed: {}.", witness.text),
     }
 }
 
-/// What the kinds of dependency mean.
+/// Renders a legend for the types of dependency that occur in the anomalies.
 pub(super) fn dependencies(explanation: &Explanation) -> Markup {
     let used = |kind: &str| {
         let mut steps = explanation.anomalies.iter().flat_map(|one| &one.steps);
         steps.any(|step| step.edge.as_deref() == Some(kind))
     };
     let kinds = [
-        ("ww", "the second wrote over what the first wrote"),
-        ("wr", "the second read what the first wrote"),
+        ("ww", "the second overwrote the first's write"),
+        ("wr", "the second read the first's write"),
+        ("rw", "the first read a version that the second overwrote"),
         (
-            "rw",
-            "the first read what the second wrote over: so it came before",
+            "process",
+            "the same client ran the first and then the second",
         ),
-        ("process", "one client did the first, then the second"),
-        (
-            "realtime",
-            "the first was answered before the second was asked",
-        ),
+        ("realtime", "the first completed before the second began"),
     ];
     html! {
         @if kinds.iter().any(|(kind, _)| used(kind)) {
@@ -222,7 +222,7 @@ pub(super) fn dependencies(explanation: &Explanation) -> Markup {
                 @for (kind, meaning) in kinds.iter().filter(|(kind, _)| used(kind)) {
                     strong { (kind) } ": " (meaning) ". "
                 }
-                "A circle can't be put in an order."
+                "A cycle means that no such order exists."
             }
         }
     }
@@ -233,23 +233,23 @@ pub(super) fn how_to_read(explanation: &Explanation) -> Markup {
         dl.words {
             @if !explanation.operations.is_empty() {
                 dt { "Lanes" }
-                dd { "One for each process (client). A bar lasts from the request to the answer: the operation took effect somewhere in between. Distances follow the order of events and not a scale of time." }
+                dd { "Each process (client) has one lane. A bar extends from the request to the response, and the operation took effect somewhere in between. Events are in order, but distances are not to scale." }
                 dt { "Bars" }
-                dd { "Solid: succeeded. Dashed and open to the right: outcome unknown, it may have happened at any time after its request, or never. Dotted: failed, so it did not happen. Red: by this answer the history became illegal." }
+                dd { "Solid: succeeded. Dashed and open to the right: the outcome is unknown, so it may have taken effect at any time after its request, or never. Dotted: failed, so it had no effect. Red: this response made the history invalid." }
             }
             @if explanation.place.is_some() {
                 dt { "Numbers" }
-                dd { "A longest order in which all the other operations can have taken effect. The strip below tells the state after each." }
+                dd { "A longest legal order of the other operations. The strip below shows the state after each one." }
                 dt { "✗" }
-                dd { "Where the red operation would have to stand. What it found is not what the state can have been there, in this or any other order." }
+                dd { "Where the red operation would have to take effect. Its result does not match the state at that point, in this order or in any other." }
             }
             @if !explanation.faults.is_empty() {
                 dt { "Bands" }
-                dd { "Faults, from the moment that each took effect until it was healed." }
+                dd { "Faults, from injection until they were healed." }
             }
             @if !explanation.anomalies.is_empty() {
                 dt { "Boxes and arrows" }
-                dd { "A box is a transaction, with what it read. Each arrow says why the next one must come later; together they lead back to where they began." }
+                dd { "A box is a transaction, shown with the values that it read. Each arrow explains why the next transaction must come later. Together the arrows form a cycle." }
             }
         }
     }

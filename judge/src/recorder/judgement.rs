@@ -1,4 +1,4 @@
-//! What a test is told: the verdict, the contradiction in words, and the page.
+//! The result of checking a recording: the verdicts, a text rendering of the violation, and an HTML page.
 
 use crate::explain::{self, Ending, Explanation};
 use crate::{Budget, Checker, History, Validity, Verdict, check_all};
@@ -6,9 +6,9 @@ use shakedown_text::shown;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The verdicts on a recording. `Display` shows the contradiction, if there is one.
+/// The verdicts for a recording. `Display` prints the counterexample, if there is one.
 #[derive(Clone, Debug)]
-#[must_use = "call `assert`, or look at `validity`"]
+#[must_use = "call `assert`, or check `validity`"]
 pub struct Judgement {
     model: String,
     events: usize,
@@ -52,7 +52,7 @@ impl Judgement {
         }
     }
 
-    /// The worst of the verdicts.
+    /// Returns the worst of the verdicts.
     pub fn validity(&self) -> Validity {
         self.verdicts
             .values()
@@ -61,15 +61,15 @@ impl Judgement {
             .unwrap_or_default()
     }
 
-    /// The verdict of each check. [`Explanation::of`] gives its contradiction as data.
+    /// Returns the verdict of each checker. [`Explanation::of`] extracts the counterexample from one.
     pub fn verdicts(&self) -> &BTreeMap<String, Verdict> {
         &self.verdicts
     }
 
-    /// Panics unless it is valid; so also if the budget ran out, or nothing was recorded.
+    /// Panics unless the recording is valid. This includes an exhausted budget and an empty recording.
     ///
-    /// With the feature `page`, a violation is drawn in `target/shakedown/TEST.html`, or in the folder that the variable
-    /// `SHAKEDOWN_PAGES` names.
+    /// With the `page` feature, a diagram of the violation is written to `target/shakedown/TEST.html`, or to the
+    /// directory given by the environment variable `SHAKEDOWN_PAGES`.
     #[track_caller]
     pub fn assert(&self) {
         match self.validity() {
@@ -83,7 +83,7 @@ impl Judgement {
 
 #[cfg(feature = "page")]
 impl Judgement {
-    /// A self-contained page of HTML.
+    /// Renders a self-contained HTML page.
     pub fn page(&self, title: &str) -> String {
         let source = crate::page::Source {
             file: title,
@@ -93,24 +93,24 @@ impl Judgement {
         crate::page::page(&source, &self.verdicts)
     }
 
-    /// Says where the page is, or why it is not there.
+    /// Writes the page, and returns a line with its path or the error.
     fn write_page(&self) -> String {
         use std::{env, fs, path::PathBuf};
         let program = env::current_exe().unwrap_or_default();
-        // Cargo marks its target folder so.
+        // Cargo marks its target directory with this file.
         let target = program
             .ancestors()
             .find(|folder| folder.join("CACHEDIR.TAG").exists());
         let usual = target.unwrap_or("target".as_ref()).join("shakedown");
         let folder = env::var_os("SHAKEDOWN_PAGES").map_or(usual, PathBuf::from);
-        // The thread of a test has its name.
+        // The test harness names each thread after its test.
         let thread = std::thread::current();
         let test = thread.name().unwrap_or("history");
         let path =
             folder.join(test.replace(|c: char| !c.is_alphanumeric() && c != '_', "-") + ".html");
         match fs::create_dir_all(&folder).and_then(|()| fs::write(&path, self.page(test))) {
-            Ok(()) => format!("picture: {}", path.display()),
-            Err(error) => format!("no picture: {}: {error}", path.display()),
+            Ok(()) => format!("diagram: {}", path.display()),
+            Err(error) => format!("cannot write the diagram to {}: {error}", path.display()),
         }
     }
 }
@@ -134,7 +134,7 @@ impl fmt::Display for Judgement {
     }
 }
 
-/// A line for each operation, with a bar from its invocation to its completion.
+/// Prints one line per operation, with a bar from its invocation to its completion.
 fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let Explanation {
         operations, core, ..
@@ -155,7 +155,7 @@ fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Resul
             _ if one.stuck => "  <- impossible",
             Ending::Happened => "",
             Ending::Failed => "  (failed)",
-            Ending::Unknown => "  (no answer by then)",
+            Ending::Unknown => "  (outcome unknown)",
         };
         let (width, label) = (2 * last + 1, shown::word(&one.label));
         writeln!(

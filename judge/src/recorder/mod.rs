@@ -1,4 +1,4 @@
-//! Records what the threads or tasks of a test do, and judges it.
+//! Records the calls made by a test's threads or tasks, and checks the resulting history.
 
 mod judgement;
 mod specification;
@@ -13,23 +13,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// Collects calls with inputs `I` and outputs `O`. Each thread or task gets a [`Client`] of its own.
+/// Records calls with inputs `I` and outputs `O`. Each thread or task needs its own [`Client`].
 ///
-/// Clients share one atomic counter and no lock, so recording does not make their calls take turns.
+/// Clients share an atomic counter but no lock, so recording does not serialize their calls.
 pub struct Recorder<I, O> {
     clock: Arc<Clock>,
     logs: Mutex<Vec<Log<I, O>>>,
     budget: Budget,
 }
 
-/// Makes one call at a time.
+/// A handle that records one call at a time.
 pub struct Client<I, O> {
     clock: Arc<Clock>,
     log: Log<I, O>,
 }
 
-/// A call that has begun. If it is dropped (by a timeout, a cancelled task or a panic), its outcome is unknown: it may take
-/// effect at any later time, or never.
+/// A call in progress. If it is dropped, for example by a timeout, cancellation or panic, its outcome is unknown: it
+/// may take effect at any later time, or never.
 #[must_use = "a call that is dropped has an unknown outcome"]
 pub struct Pending<'c, I, O>(&'c mut Client<I, O>);
 
@@ -40,7 +40,7 @@ struct Clock {
     events: AtomicU64,
 }
 
-/// The place of an event among all, and its time.
+/// An event's sequence number and time.
 type Stamp = (u64, u64);
 
 struct Call<I, O> {
@@ -48,7 +48,7 @@ struct Call<I, O> {
     input: I,
     invoked: Stamp,
     completed: Option<Stamp>,
-    /// A call that completed without one failed.
+    /// The result. A completed call without one has failed.
     output: Option<O>,
 }
 
@@ -70,12 +70,12 @@ impl<I, O> Default for Recorder<I, O> {
 }
 
 impl<I, O> Recorder<I, O> {
-    /// A recorder whose check may take 60 s and 2 GiB.
+    /// Creates a recorder whose check may use 60 s and 2 GiB.
     pub fn new() -> Self {
         Self::with_budget(Budget::default())
     }
 
-    /// A recorder whose check ends as unknown beyond these limits.
+    /// Creates a recorder whose check returns unknown if it exceeds `budget`.
     pub fn with_budget(budget: Budget) -> Self {
         let clock = Clock {
             started: Instant::now(),
@@ -88,7 +88,7 @@ impl<I, O> Recorder<I, O> {
         }
     }
 
-    /// A new client, to be moved into a thread or task. They are numbered from 0.
+    /// Creates a client to move into a thread or task. Clients are numbered from 0.
     pub fn client(&self) -> Client<I, O> {
         let log = Log::default();
         lock(&self.logs).push(Arc::clone(&log));
@@ -100,14 +100,14 @@ impl<I, O> Recorder<I, O> {
 
     fn into_calls(self) -> Vec<Call<I, O>> {
         let logs = lock(&self.logs);
-        // All at one moment, since clients may still run.
+        // Lock all logs at once, because clients may still be running.
         let mut held: Vec<_> = logs.iter().map(|log| lock(log)).collect();
         let mut calls = Vec::new();
         for (mut process, log) in (0..).zip(&mut held) {
             for call in log.drain(..) {
                 let is_unknown = call.completed.is_none();
                 calls.push(Call { process, ..call });
-                // It stays open for ever, so the client goes on as a new process.
+                // A call with an unknown outcome stays pending forever, so the client continues as a new process.
                 process += u64::from(is_unknown) * logs.len() as u64;
             }
         }
@@ -115,14 +115,14 @@ impl<I, O> Recorder<I, O> {
     }
 }
 
-/// For the models that have names, such as `fifo-queue` or `list-append=serializable`: see [`MODELS`](crate::MODELS).
+/// Methods for the built-in models, such as `fifo-queue` or `list-append=serializable`; see [`MODELS`](crate::MODELS).
 impl Recorder<Op, Ret> {
-    /// What was recorded.
+    /// Returns the recorded history.
     pub fn into_history(self) -> History {
         history(&self.into_calls(), |_, op| op.clone(), Ret::clone)
     }
 
-    /// Judges what was recorded by a model.
+    /// Checks the recorded history against the named model.
     pub fn check_model(self, model: &str) -> Result<Judgement, UnknownModel> {
         let budget = self.budget;
         Ok(Judgement::of(
@@ -133,7 +133,7 @@ impl Recorder<Op, Ret> {
         ))
     }
 
-    /// Panics unless the model is proved to hold: see [`Judgement::assert`].
+    /// Panics unless the history is shown to satisfy the model; see [`Judgement::assert`].
     #[track_caller]
     pub fn assert_model(self, model: &str) {
         match self.check_model(model) {
@@ -155,7 +155,7 @@ impl<I, O> Client<I, O> {
         output
     }
 
-    /// The same on any async runtime. If the future is cancelled, the outcome is unknown.
+    /// Like [`call`](Self::call), for any async runtime. If the future is cancelled, the outcome is unknown.
     pub async fn call_async<F: Future<Output = O>>(
         &mut self,
         input: I,
@@ -170,7 +170,7 @@ impl<I, O> Client<I, O> {
         output
     }
 
-    /// Records that a call begins; for calls that may fail.
+    /// Records the start of a call. Use this for calls that may fail.
     pub fn invoke(&mut self, input: I) -> Pending<'_, I, O> {
         lock(&self.log).push(Call {
             process: 0,
@@ -184,12 +184,12 @@ impl<I, O> Client<I, O> {
 }
 
 impl<I, O> Pending<'_, I, O> {
-    /// It took effect and gave this.
+    /// Records that the call took effect and returned `output`.
     pub fn ok(self, output: O) {
         self.complete(Some(output));
     }
 
-    /// It did not take effect and never will.
+    /// Records that the call did not take effect and never will.
     pub fn fail(self) {
         self.complete(None);
     }
@@ -201,7 +201,7 @@ impl<I, O> Pending<'_, I, O> {
     }
 }
 
-/// The events of calls, in their order. `op` is told the place of each call.
+/// Converts calls to a history. `op` receives the index and the input of each call.
 fn history<I, O>(
     calls: &[Call<I, O>],
     op: impl Fn(usize, &I) -> Op,
@@ -224,7 +224,7 @@ fn history<I, O>(
         }));
     }
     events.sort_by_key(|event| event.index);
-    // A thread may be held up between the clock and the counter.
+    // Make times monotonic: a thread may be preempted between reading the clock and incrementing the counter.
     let mut latest = 0;
     for event in &mut events {
         latest = event.time.max(latest);

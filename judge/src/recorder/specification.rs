@@ -1,4 +1,4 @@
-//! Linearizability against a model with inputs and outputs of its own types.
+//! Checks linearizability against a user-defined model with its own input and output types.
 
 use super::{Call, Judgement, Recorder, history};
 use crate::history::Operation;
@@ -13,7 +13,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What an object does when one thread uses it. The value is its state.
+/// The sequential behavior of an object. The implementing type holds its state.
 pub trait Specification: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     type Input: Debug + Send + Sync + 'static;
     type Output: PartialEq + Debug + Send + Sync + 'static;
@@ -21,19 +21,20 @@ pub trait Specification: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Performs a call. Must be deterministic.
     fn apply(&mut self, input: &Self::Input) -> Self::Output;
 
-    /// Calls with different keys must not affect each other. Each key is then judged alone, from the initial state, which is
-    /// much faster.
+    /// Returns the key of a call. Calls with different keys must not affect each other. Each key is checked separately
+    /// from the initial state, which is much faster.
     fn key(_input: &Self::Input) -> Key {
         SINGLE_KEY
     }
 
-    /// Whether a call never changes the state. Such calls are left out of a contradiction that does not need them.
+    /// Returns whether a call never changes the state. Such calls are omitted from a counterexample that does not need
+    /// them.
     fn is_read(_input: &Self::Input) -> bool {
         false
     }
 }
 
-/// A specification as a model of [`Op::Call`].
+/// Adapts a [`Specification`] to a [`Model`] of [`Op::Call`] operations.
 struct Specified<S: Specification> {
     state: S,
     calls: Arc<[Call<S::Input, S::Output>]>,
@@ -77,7 +78,7 @@ impl<S: Specification> Model for Specified<S> {
         let output = state.apply(&call.input);
         assert!(
             !is_read || state == self.state,
-            "is_read is true of {:?}, which changes the state",
+            "is_read returned true for {:?}, but that call changes the state",
             call.input
         );
         (ret.is_none() || call.output == Some(output)).then(|| Self {
@@ -86,7 +87,7 @@ impl<S: Specification> Model for Specified<S> {
         })
     }
 
-    /// What a state keeps on the heap is estimated by what it hashes.
+    /// Estimates a state's heap usage from the number of bytes that it hashes.
     fn memory(&self) -> usize {
         struct Length(usize);
         impl Hasher for Length {
@@ -110,7 +111,7 @@ impl<S: Specification> Model for Specified<S> {
 impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'static>
     Recorder<I, O>
 {
-    /// Whether the calls fit one order that respects real time, and in which `initial` gives the same outputs.
+    /// Checks whether some order of the calls respects real time and yields the same outputs when applied to `initial`.
     pub fn check_linearizable<S: Specification<Input = I, Output = O>>(
         self,
         initial: S,
@@ -126,7 +127,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             is_read: S::is_read(input),
             text,
         };
-        // Only a violation needs words.
+        // Skip formatting the inputs and outputs unless there is a violation.
         let bare = history(
             &model.calls,
             |id, input| op(id, input, Arc::default()),
@@ -161,17 +162,17 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
         }
         judgement.amend(|explanation| {
             explanation.core.of = calls;
-            // No command knows the model, so there is no file to judge again.
+            // The command line cannot load this model, so a history file would be useless.
             explanation.history.clear();
             if settled > 0 {
-                let remark = format!("they begin at {model:?}, which every legal order of the {settled} earlier calls of this key leaves");
+                let remark = format!("they start from {model:?}, the state after every legal order of the earlier calls on this key ({settled} in total)");
                 explanation.core.remarks.insert(0, remark);
             }
         });
         judgement
     }
 
-    /// Panics unless the calls are proved linearizable: see [`Judgement::assert`].
+    /// Panics unless the calls are shown to be linearizable; see [`Judgement::assert`].
     #[track_caller]
     pub fn assert_linearizable<S: Specification<Input = I, Output = O>>(self, initial: S) {
         self.check_linearizable(initial).assert();
@@ -184,7 +185,7 @@ fn checker<M: Model>(initial: &M) -> Linearizable<M> {
     Linearizable::new(initial.clone(), |_| true)
 }
 
-/// Leaves out the calls that begin after the history has become invalid.
+/// Truncates the history to its shortest invalid prefix, as far as the deadline allows.
 fn end_at_violation<M: Model + 'static>(
     history: &mut History,
     model: &M,
@@ -207,15 +208,16 @@ fn end_at_violation<M: Model + 'static>(
     history.events.truncate(bad);
 }
 
-/// As many calls as possible that end before all others begin and leave one state in every legal order, and that state. The
-/// history is legal exactly if the other calls are from there.
+/// Finds the longest prefix of calls that all complete before the remaining calls begin and that yield the same state
+/// in every legal order. Returns its length and that state. The history is legal if and only if the remaining calls are
+/// legal from that state.
 fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(usize, M)> {
     let operations = history.operations().ok()?;
     let limits = Limits {
         configurations: u64::MAX,
         ..limits
     };
-    // The last write stays in sight, since it is what the violation contradicts.
+    // Keep the last write out of the prefix, because the violation contradicts it.
     let culprit = operations.iter().max_by_key(|one| one.completed_at)?;
     let last_write = operations.iter().rposition(|one| {
         one.is_ok() && !one.op().is_read_only() && one.completed_at < Some(culprit.invoked_at)

@@ -1,4 +1,5 @@
-//! What `shakedown-judge` needs to show text of users and, with the feature `input`, to read it.
+//! Text handling for `shakedown-judge`: escaping user-provided text for display and, with the `input` feature, reading
+//! it.
 
 #[cfg(feature = "input")]
 pub mod input;

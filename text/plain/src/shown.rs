@@ -1,23 +1,24 @@
-//! Text of users as text, wherever it is shown: it draws nothing, ends nothing and commands nothing.
+//! Escapes untrusted text for display, so that it cannot inject markup, terminal escapes or CI commands.
 //!
-//! There is one function for each place: [`word`] and [`lines`] for a terminal and its logs, [`xml`], [`markdown`] and
-//! [`markdown_code`], and [`annotation`] for builds on GitHub. Pages are made with templates that escape by themselves.
+//! There is a function for each destination: [`word`] and [`lines`] for terminals and logs, [`xml`], [`markdown`] and
+//! [`markdown_code`], and [`annotation`] for GitHub Actions. HTML pages use templates that escape automatically.
 
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// A piece of text within a line, such as a key or what a server answered: what can't be seen is written as an escape,
-/// line ends too.
+/// Escapes text for use within a line, such as a key or a server's response. Invisible characters, including newlines,
+/// become escape sequences.
 pub fn word(text: &str) -> Cow<'_, str> {
     visible(text, is_hidden)
 }
 
-/// At most so many characters of a text: of a longer one the beginning and the end, and how much there is between.
+/// Abbreviates text longer than `max_chars` to its start, its end, and the number of characters omitted.
 pub fn short(text: &str, most: usize) -> Cow<'_, str> {
-    // No text has more characters than bytes.
-    let length = match text.len() <= most {
-        true => return Cow::Borrowed(text),
-        false => text.chars().count(),
+    // Fast path: a string never has more characters than bytes.
+    let length = if text.len() <= most {
+        return Cow::Borrowed(text);
+    } else {
+        text.chars().count()
     };
     if length <= most {
         return Cow::Borrowed(text);
@@ -32,7 +33,7 @@ pub fn short(text: &str, most: usize) -> Cow<'_, str> {
     ))
 }
 
-/// With a capital letter, as a sentence begins.
+/// Capitalizes the first letter.
 pub fn capital(text: &str) -> String {
     let mut chars = text.chars();
     match chars.next() {
@@ -41,8 +42,8 @@ pub fn capital(text: &str) -> String {
     }
 }
 
-/// Text of several lines as a whole, before colours are put in: lines stay lines, and none is a command to GitHub, whose
-/// runner looks for them in all that a build prints.
+/// Escapes multi-line text; call it before adding colors. Newlines are kept, but GitHub workflow commands are
+/// neutralized, because the runner interprets them anywhere in a build's output.
 pub fn lines(text: &str) -> Cow<'_, str> {
     let shown = visible(text, |c| is_hidden(c) && c != '\n' && c != '\t');
     let is_command = |line: &str| line.trim_start().starts_with("::") || line.contains("##[");
@@ -64,7 +65,7 @@ pub fn lines(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-/// Characters that move the cursor, change colours, turn the direction of writing or take no room.
+/// Returns whether a character is a control character, changes the text direction, or has zero width.
 fn is_hidden(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
@@ -76,15 +77,16 @@ fn visible(text: &str, hidden: impl Fn(char) -> bool) -> Cow<'_, str> {
     }
     let mut shown = String::with_capacity(text.len() + 8);
     for c in text.chars() {
-        match hidden(c) {
-            true => shown.extend(c.escape_default()),
-            false => shown.push(c),
+        if hidden(c) {
+            shown.extend(c.escape_default())
+        } else {
+            shown.push(c)
         }
     }
     Cow::Owned(shown)
 }
 
-/// For an attribute or the text of XML 1.0; what it can't hold becomes a replacement character.
+/// Escapes text for an XML 1.0 attribute or element. Characters that XML cannot represent become U+FFFD.
 pub fn xml(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -104,7 +106,8 @@ pub fn xml(text: &str) -> String {
     out
 }
 
-/// For Markdown: it can't end a line or a table cell, start a tag or a heading, or make a link or emphasis.
+/// Escapes text for Markdown, so that it cannot end a line or table cell, start a tag or heading, or form a link or
+/// emphasis.
 pub fn markdown(text: &str) -> String {
     let text = text.replace(['\n', '\r'], " ");
     let text = word(&text);
@@ -126,12 +129,12 @@ pub fn markdown(text: &str) -> String {
     safe
 }
 
-/// For code within Markdown, where escapes mean nothing: a quote stands for what would end it.
+/// Escapes text for a Markdown code span. Backslash escapes do not work there, so backticks become single quotes.
 pub fn markdown_code(text: &str) -> String {
     word(text).replace('`', "'")
 }
 
-/// A command that shows a message beside a build on GitHub; `level` is `error`, `warning` or `notice`.
+/// Formats a GitHub workflow command that annotates a build. `level` is `error`, `warning` or `notice`.
 pub fn annotation(level: &str, title: &str, message: &str) -> String {
     let data = |text: &str| {
         let shown = visible(text, |c| is_hidden(c) && c != '\n');
@@ -141,7 +144,7 @@ pub fn annotation(level: &str, title: &str, message: &str) -> String {
     format!("::{level} title={title}::{}\n", data(message))
 }
 
-/// A count with its thousands set apart.
+/// Formats a number with thousands separators.
 pub fn count(n: u64) -> String {
     let digits = n.to_string();
     let mut text = String::new();

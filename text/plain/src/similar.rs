@@ -1,9 +1,9 @@
-//! Which known name somebody may have meant.
+//! "Did you mean" suggestions for misspelled names.
 
-/// More letters than this in a name are not compared.
+/// Maximum length of a name to find a suggestion for.
 const LETTERS_MAX: usize = 64;
 
-/// The known name that differs from this one in letter case, signs or a slip of the pen only.
+/// Returns the known name that differs from `name` only in case, punctuation or a typo.
 pub fn to<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
     let letters = letters(name);
     if letters.is_empty() || letters.len() > LETTERS_MAX {
@@ -17,7 +17,7 @@ pub fn to<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'
         .map(|(_, known)| known)
 }
 
-/// `; did you mean ...?`, or nothing.
+/// Returns `; did you mean ...?`, or an empty string if no known name is similar.
 pub fn hint<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> String {
     to(name, known).map_or_else(String::new, |known| format!("; did you mean `{known}`?"))
 }
@@ -29,7 +29,7 @@ fn letters(name: &str) -> String {
         .collect()
 }
 
-/// How many slips are between two names; `None`: they are different names.
+/// Returns the edit distance between two names, or `None` if they are not similar.
 fn distance(one: &str, other: &str) -> Option<usize> {
     let shorter = one.chars().count().min(other.chars().count());
     let slips = strsim::damerau_levenshtein(one, other);

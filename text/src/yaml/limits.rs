@@ -1,6 +1,7 @@
-//! Refuses documents that would take too much time or memory to read. The limits are listed in docs/spec.md.
+//! Rejects documents that would take too much time or memory to parse. The limits are listed in docs/spec.md.
 //!
-//! Sizes are those after expanding all aliases, but are computed in one pass that expands nothing and stops at the first excess.
+//! The limits apply to the size after expanding all aliases. That size is computed in one pass that expands nothing and
+//! stops as soon as a limit is exceeded.
 
 use super::events::{Events, Kind};
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
-//! Settings in YAML. An error names the file, line and column, the field, and what is allowed there.
+//! Parses YAML configuration files. Errors give the file, line and column, the field, and the expected value.
 //!
-//! A name that stands twice in one map is refused wherever it is: of two values, nobody knows which one was meant.
+//! Duplicate keys are rejected in every map, because it is unclear which value was intended.
 
 mod events;
 mod limits;
@@ -13,22 +13,22 @@ mod tests;
 use serde::de::DeserializeOwned;
 use std::fmt;
 
-/// A YAML document, and what it is called in errors.
+/// A YAML document and its name in error messages.
 #[derive(Clone, Copy, Debug)]
 pub struct Document<'a> {
     text: &'a str,
     origin: &'a str,
 }
 
-/// What is wrong with a document, and where.
+/// An error in a document, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     origin: String,
-    /// Counted from 1.
+    /// The 1-based line and column.
     place: Option<(usize, usize)>,
-    /// What the field belongs to, for people: `test nightly`.
+    /// A human-readable name for the enclosing section, such as `test nightly`.
     part: String,
-    /// As in `background.value`; empty: all of it.
+    /// The field's path, such as `background.value`. Empty for the whole document.
     path: String,
     problem: String,
 }
@@ -50,7 +50,7 @@ impl fmt::Display for Error {
     }
 }
 
-/// Reads a document that came from `origin`.
+/// Parses a document. `origin` is its name in error messages.
 pub fn parse<T: DeserializeOwned>(text: &str, origin: &str) -> Result<T, Error> {
     Document::new(text, origin)?.read()
 }
@@ -71,8 +71,8 @@ impl<'a> Document<'a> {
         serde_yaml::from_str(self.text).map_err(|error| self.error(&error))
     }
 
-    /// Reads a value that was put together from parts of this document. Each of `parts` is the path of one, those that
-    /// count most first: an error names the place in the first part that has the field.
+    /// Deserializes a value that was merged from sections of this document. `parts` lists their paths, highest
+    /// precedence first. An error points to the first section that contains the field.
     pub fn read_merged<T: DeserializeOwned>(
         &self,
         value: &serde_yaml::Value,
@@ -92,7 +92,7 @@ impl<'a> Document<'a> {
         })
     }
 
-    /// An error about the first of these paths that there is, such as `tests[2].settings.sync`.
+    /// Creates an error located at the first of `paths` that exists, such as `tests[2].settings.sync`.
     pub fn refuse(&self, paths: &[&str], problem: impl fmt::Display) -> Error {
         Error {
             origin: self.origin.to_owned(),
@@ -116,7 +116,7 @@ impl<'a> Document<'a> {
 }
 
 impl Error {
-    /// The same, said of a part of the document that people know by a name.
+    /// Adds the human-readable name of the section that the error belongs to.
     pub fn of(self, part: impl Into<String>) -> Self {
         Self {
             part: part.into(),
@@ -124,7 +124,7 @@ impl Error {
         }
     }
 
-    /// The path of what the error is about: an unknown field is named in the problem only.
+    /// Returns the path of the offending field. For an unknown field, its name must be extracted from the message.
     fn named(&self) -> String {
         let unknown = self.problem.strip_prefix("unknown field `");
         match unknown.and_then(|rest| rest.split('`').next()) {

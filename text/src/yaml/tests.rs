@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[allow(dead_code, reason = "only whether they can be read counts")]
+#[allow(dead_code, reason = "the tests only check that the fields deserialize")]
 struct Settings {
     nodes: usize,
     fast: bool,
@@ -54,7 +54,7 @@ fn an_error_names_the_place_the_field_and_what_is_allowed() {
         ),
         (
             "inner: 5\n",
-            "s.yaml:1:8: inner: integer `5`; expected names with values, such as {a: 1}",
+            "s.yaml:1:8: inner: integer `5`; expected a map, such as {a: 1}",
         ),
         (
             "Nodes: 3\n",
@@ -74,13 +74,16 @@ fn slips_of_the_pen_are_called_what_they_are() {
     for (text, expected) in [
         (
             "inner:\n\tnodes: 3\n",
-            "s.yaml:2:1: a tab; YAML is indented by spaces",
+            "s.yaml:2:1: found a tab; indent YAML with spaces",
         ),
         (
             "names: [@a]\n",
-            "s.yaml:1:9: @ begins no plain text; put the text in quotes",
+            "s.yaml:1:9: an unquoted string cannot start with @; put it in quotes",
         ),
-        ("```yaml\nnodes: 3\n", "s.yaml:1:1: ``` belongs to the page"),
+        (
+            "```yaml\nnodes: 3\n",
+            "s.yaml:1:1: ``` is a Markdown code fence",
+        ),
         (
             "nodes:3\n",
             "s.yaml:1:7: `nodes:` needs a space before its value",
@@ -100,19 +103,19 @@ fn a_name_that_stands_twice_is_refused_wherever_it_is() {
     for (text, expected) in [
         (
             "nodes: 3\nfast: true\nnodes: 4\n",
-            "s.yaml:3:1: `nodes` stands there twice",
+            "s.yaml:3:1: duplicate key `nodes`",
         ),
         (
             "values:\n  a: 1\n  b: 2\n  a: 1\n",
-            "s.yaml:4:3: values: `a` stands there twice",
+            "s.yaml:4:3: values: duplicate key `a`",
         ),
         (
             "inner: {values: {5: 1, 5: 2}}\n",
-            "s.yaml:1:24: inner.values: `5` stands there twice",
+            "s.yaml:1:24: inner.values: duplicate key `5`",
         ),
         (
             "other: [{x: 1}, {x: 1, x: 1}]\n",
-            "s.yaml:1:24: other[1]: `x` stands there twice",
+            "s.yaml:1:24: other[1]: duplicate key `x`",
         ),
     ] {
         assert_eq!(refused(text), expected, "{text}");
@@ -175,7 +178,7 @@ fn what_only_looks_like_a_space_is_named() {
         ),
         (
             "inner:\n\u{a0}\u{a0}nodes: 3\n",
-            "s.yaml:2:1: a no-break space (U+00A0) at the line's beginning",
+            "s.yaml:2:1: a no-break space (U+00A0) at the start of the line",
         ),
         (
             "names:\n  -\u{a0}a\n",

@@ -1,6 +1,6 @@
-//! A walk over a YAML text, which finds names that stand twice in one map, and where a value stands.
+//! Traverses a YAML document to detect duplicate keys and to locate values.
 //!
-//! The parser tells places with errors only. So the walk fails on arriving at either.
+//! The parser reports positions only in errors, so the traversal deliberately fails when it reaches either.
 
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess,
@@ -9,12 +9,12 @@ use serde::de::{
 use std::collections::HashSet;
 use std::fmt;
 
-/// An error unless it is YAML in whose maps each name stands once.
+/// Fails if the text is not valid YAML or a map has a duplicate key.
 pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
     Way(None).deserialize(serde_yaml::Deserializer::from_str(text))
 }
 
-/// Line and column of the value at a path such as `tests[2].settings.sync`, if there is one. Names may have dots.
+/// Returns the line and column of the value at a path such as `tests[2].settings.sync`. Keys may contain dots.
 pub fn place(text: &str, path: &str) -> Option<(usize, usize)> {
     let deserializer = serde_yaml::Deserializer::from_str(text);
     let error = Way(Some(path)).deserialize(deserializer).err()?;
@@ -27,19 +27,20 @@ pub fn place(text: &str, path: &str) -> Option<(usize, usize)> {
 
 const ARRIVED: &str = "arrived at the value that was looked for";
 
-/// What is still to go; nothing in parts that the path does not lead through.
+/// A visitor that holds the remaining path to the target, or `None` in subtrees that do not contain it.
 struct Way<'a>(Option<&'a str>);
 
 impl Way<'_> {
-    /// At a value that has no parts.
+    /// Fails with [`ARRIVED`] if the current value is the target.
     fn end<E: Error>(&self) -> Result<(), E> {
-        match self.0 == Some("") {
-            true => Err(E::custom(ARRIVED)),
-            false => Ok(()),
+        if self.0 == Some("") {
+            Err(E::custom(ARRIVED))
+        } else {
+            Ok(())
         }
     }
 
-    /// The way that remains from the part with this name.
+    /// Returns the path that remains after descending into the child `name`.
     fn through(&self, name: &str) -> Option<&str> {
         let rest = self.0?.strip_prefix(name)?;
         match rest.as_bytes() {
@@ -88,7 +89,7 @@ impl<'de> Visitor<'de> for Way<'_> {
         value.newtype_variant_seed(Way(None))
     }
 
-    /// An empty text.
+    /// Accepts an empty document.
     fn visit_none<E: Error>(self) -> Result<(), E> {
         Ok(())
     }
@@ -126,14 +127,15 @@ impl<'de> Visitor<'de> for Way<'_> {
     }
 }
 
-/// A name in a map that must not have been seen.
+/// Deserializes a map key and rejects duplicates.
 struct Name<'a>(&'a mut HashSet<String>);
 
 impl Name<'_> {
     fn take<E: Error>(self, name: String) -> Result<String, E> {
-        match self.0.insert(name.clone()) {
-            true => Ok(name),
-            false => Err(E::custom(format!("`{name}` stands there twice"))),
+        if self.0.insert(name.clone()) {
+            Ok(name)
+        } else {
+            Err(E::custom(format!("duplicate key `{name}`")))
         }
     }
 }
@@ -150,7 +152,7 @@ impl<'de> Visitor<'de> for Name<'_> {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a name")
+        f.write_str("a scalar key")
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<String, E> {

@@ -1,8 +1,8 @@
-//! Says errors of the YAML parser in the words of whoever wrote the file.
+//! Rewrites the YAML parser's errors in terms that the author of the file understands.
 
 use crate::similar;
 
-/// How the parser calls what was expected, and how people do.
+/// Maps the parser's names for expected types to user-facing ones.
 const EXPECTED: [(&str, &str); 16] = [
     ("usize", "a whole number"),
     ("u64", "a whole number"),
@@ -12,25 +12,25 @@ const EXPECTED: [(&str, &str); 16] = [
     ("i64", "a whole number"),
     ("f64", "a number"),
     ("a boolean", "true or false"),
-    ("a string", "a text"),
-    ("a borrowed string", "a text"),
+    ("a string", "a string"),
+    ("a borrowed string", "a string"),
     ("path string", "a path"),
     ("a sequence", "a list, such as [a, b]"),
-    ("a map", "names with values, such as {a: 1}"),
-    ("a YAML mapping", "names with values, such as {a: 1}"),
-    ("string or map", "a text or names with values"),
+    ("a map", "a map, such as {a: 1}"),
+    ("a YAML mapping", "a map, such as {a: 1}"),
+    ("string or map", "a string or a map"),
     ("a YAML tag starting with '!'", "a name"),
 ];
 
-/// How the parser calls what was found, and how people do.
+/// Maps the parser's names for actual values to user-facing ones.
 const FOUND: [(&str, &str); 4] = [
     ("unit value", "nothing"),
     ("sequence", "a list"),
-    ("map", "names with values"),
-    ("string \"\"", "an empty text"),
+    ("map", "a map"),
+    ("string \"\"", "an empty string"),
 ];
 
-/// Line and column, the path of the field, and what is wrong with it.
+/// Returns the line and column, the field's path, and the message for an error.
 pub fn of(error: &serde_yaml::Error, text: &str) -> (Option<(usize, usize)>, String, String) {
     let mut said = error.to_string();
     let place = error.location().map(|at| (at.line(), at.column()));
@@ -47,7 +47,7 @@ pub fn of(error: &serde_yaml::Error, text: &str) -> (Option<(usize, usize)>, Str
     (place, path.to_owned(), plain(problem))
 }
 
-/// Every message of the parser that has a path begins with one of these words after it.
+/// Prefixes of parser messages. A message that starts with one of them has no path before it.
 const BEGINNINGS: [&str; 9] = [
     "invalid type: ",
     "invalid value: ",
@@ -60,7 +60,7 @@ const BEGINNINGS: [&str; 9] = [
     "`",
 ];
 
-/// The path before a message, if there is one. Names of fields have no spaces.
+/// Splits a message into its path, if any, and the rest. Field names contain no spaces.
 fn split(said: &str) -> (&str, &str) {
     if BEGINNINGS.iter().any(|known| said.starts_with(known)) {
         return ("", said);
@@ -76,9 +76,10 @@ fn plain(problem: &str) -> String {
         .iter()
         .find_map(|kind| problem.strip_prefix(kind));
     if let Some((found, expected)) = typed.and_then(|rest| rest.rsplit_once(", expected ")) {
-        let expected = match expected.starts_with("struct ") {
-            true => "names with values, such as {a: 1}",
-            false => word(&EXPECTED, expected),
+        let expected = if expected.starts_with("struct ") {
+            "a map, such as {a: 1}"
+        } else {
+            word(&EXPECTED, expected)
         };
         return format!("{}; expected {expected}", word(&FOUND, found));
     }
@@ -100,8 +101,8 @@ fn word<'a>(words: &[(&str, &'a str)], said: &'a str) -> &'a str {
     known.map_or(said, |(_, ours)| ours)
 }
 
-/// A character that looks like a space, or like nothing, where YAML goes by spaces: before a name, or behind its colon.
-/// The parser takes it for a letter, and may notice at the next line that says something.
+/// Finds a Unicode space or zero-width character where YAML needs an ASCII space: before a key or after its colon. The
+/// parser treats it as a letter, and may fail only on the next non-empty line.
 fn false_space(text: &str, noticed: Option<(usize, usize)>) -> Option<((usize, usize), String)> {
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
     let mut lines: Vec<(usize, &str)> = lines
@@ -116,20 +117,20 @@ fn false_space(text: &str, noticed: Option<(usize, usize)>) -> Option<((usize, u
         plain.char_indices().find_map(|(at, sign)| {
             let what = match sign {
                 '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
-                '\u{200b}' | '\u{2060}' | '\u{feff}' => "a space without width",
+                '\u{200b}' | '\u{2060}' | '\u{feff}' => "a zero-width space",
                 _ if sign.is_whitespace() && !sign.is_ascii() => "an unusual space",
                 _ => return None,
             };
             let before = &plain[..at];
             let place = match before.split_whitespace().last() {
-                None => "at the line's beginning".to_owned(),
+                None => "at the start of the line".to_owned(),
                 Some(word) if word == "-" || before.ends_with([':', ',']) => {
                     format!("after `{word}`")
                 }
                 _ => return None,
             };
             let problem = format!(
-                "{what} (U+{:04X}) {place}; YAML takes only plain spaces there",
+                "{what} (U+{:04X}) {place}; YAML allows only ASCII spaces there",
                 u32::from(sign)
             );
             Some(((number, before.chars().count() + 1), problem))
@@ -137,15 +138,15 @@ fn false_space(text: &str, noticed: Option<(usize, usize)>) -> Option<((usize, u
     })
 }
 
-/// Slips of the pen that the parser only describes from its own point of view, each with its place.
+/// Recognizes common typos for which the parser's message is unhelpful, and returns a position and a better message.
 fn slip(said: &str, text: &str, line: usize, column: usize) -> Option<((usize, usize), String)> {
     let written = |line: usize| text.lines().nth(line.checked_sub(1)?);
     if said.contains("cannot start any token") {
         let rest: String = written(line)?.chars().skip(column - 1).collect();
         let problem = match rest.chars().next()? {
-            '\t' => "a tab; YAML is indented by spaces".to_owned(),
-            _ if rest.starts_with("```") => "``` belongs to the page that this was on".to_owned(),
-            other => format!("{other} begins no plain text; put the text in quotes"),
+            '\t' => "found a tab; indent YAML with spaces".to_owned(),
+            _ if rest.starts_with("```") => "``` is a Markdown code fence; remove it".to_owned(),
+            other => format!("an unquoted string cannot start with {other}; put it in quotes"),
         };
         return Some(((line, column), problem));
     }
@@ -155,7 +156,7 @@ fn slip(said: &str, text: &str, line: usize, column: usize) -> Option<((usize, u
     if !misread {
         return None;
     }
-    // A plain text goes on in the next line, where the parser notices.
+    // An unquoted string continues onto the next line, where the parser then fails.
     [line, line - 1].into_iter().find_map(|line| {
         let (column, name) = glued(written(line)?)?;
         let problem = format!("`{name}:` needs a space before its value");
@@ -163,7 +164,7 @@ fn slip(said: &str, text: &str, line: usize, column: usize) -> Option<((usize, u
     })
 }
 
-/// The name in a line such as `nodes:3`, and the column behind it.
+/// Returns the column after the colon and the key, for a line such as `nodes:3` that lacks a space.
 fn glued(line: &str) -> Option<(usize, &str)> {
     let indent = line.len() - line.trim_start().len();
     let (name, rest) = line[indent..].split_once(':')?;

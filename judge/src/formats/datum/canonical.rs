@@ -27,8 +27,8 @@ impl Datum<'_> {
         }
     }
 
-    /// Returns a value that stands for a result of the wrong shape. Nobody can have written it, so checks reject it like any
-    /// other unexpected value.
+    /// Returns a value that represents a result of the wrong shape. No operation can have written it, so checkers
+    /// reject it like any other unexpected value.
     pub fn to_malformed(self) -> Value {
         malformed(&self.canonical())
     }

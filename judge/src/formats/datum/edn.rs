@@ -1,4 +1,4 @@
-//! Scans EDN.
+//! The EDN parser.
 
 use super::{DEPTH_MAX, Part, Scanner, Span, Wrong};
 use crate::history::data::canonical_number;
@@ -22,12 +22,12 @@ impl Scanner<'_, '_> {
     fn cut(&self) -> Wrong {
         Wrong {
             offset: self.at,
-            problem: "the text ends in the middle of an event".to_owned(),
+            problem: "the input ends in the middle of an event".to_owned(),
             is_cut: true,
         }
     }
 
-    /// The next byte that is neither space nor remark, nor of a datum that `#_` discards.
+    /// Skips whitespace, comments and values discarded by `#_`, and returns the next byte.
     fn significant(&mut self, depth: usize) -> Result<Option<u8>, Wrong> {
         loop {
             match self.rest() {
@@ -63,7 +63,7 @@ impl Scanner<'_, '_> {
                 match self.quoted() {
                     Some(text) => self.add(Part::Text(text)),
                     None if self.at == self.text.len() => return Err(self.cut()),
-                    None => return self.wrong(self.at, "a text with an unknown escape"),
+                    None => return self.wrong(self.at, "invalid escape sequence in a string"),
                 }
                 Ok(())
             }
@@ -75,17 +75,18 @@ impl Scanner<'_, '_> {
                 self.add(Part::Word(word));
                 Ok(())
             }
-            // A tag, whose datum counts without it.
+            // Ignore the tag and parse the tagged value.
             [b'#', ..] => {
                 self.at += 1;
                 self.word();
-                match self.at == start + 1 {
-                    true => self.wrong(start, "a # without a tag"),
-                    false => self.datum(depth + 1),
+                if self.at == start + 1 {
+                    self.wrong(start, "expected a tag after #")
+                } else {
+                    self.datum(depth + 1)
                 }
             }
             [end @ (b']' | b')' | b'}'), ..] => {
-                self.wrong(start, format!("a {} that nothing opened", char::from(*end)))
+                self.wrong(start, format!("unmatched {}", char::from(*end)))
             }
             _ => {
                 let word = self.word();
@@ -96,7 +97,7 @@ impl Scanner<'_, '_> {
         }
     }
 
-    /// A list, a set or a map, whose beginning has so many bytes.
+    /// Parses a list, set or map whose opening delimiter is `opening` bytes long.
     fn holding(
         &mut self,
         opening: usize,
@@ -112,7 +113,7 @@ impl Scanner<'_, '_> {
                 byte if byte == close => break,
                 other @ (b']' | b')' | b'}') => {
                     let (other, close) = (char::from(other), char::from(close));
-                    return self.wrong(self.at, format!("a {other}; expected {close}"));
+                    return self.wrong(self.at, format!("unexpected {other}; expected {close}"));
                 }
                 _ => self.datum(depth + 1)?,
             }
@@ -120,17 +121,17 @@ impl Scanner<'_, '_> {
         }
         self.close(opened, kind);
         if count % 2 == 1 && matches!(self.tape.parts[opened], Part::Map(_)) {
-            return self.wrong(self.at, "a map whose last name has no value");
+            return self.wrong(self.at, "the last key of the map has no value");
         }
         self.at += 1;
         Ok(())
     }
 
-    /// A keyword, symbol, number or character, up to what ends it.
+    /// Scans a keyword, symbol, number or character up to the next delimiter.
     fn word(&mut self) -> Span {
         let start = self.at;
         let ends = |byte: &u8| byte.is_ascii_whitespace() || b",;\"[](){}".contains(byte);
-        // Whatever follows the backslash of a character belongs to it.
+        // In a character literal, the byte after the backslash is never a delimiter.
         let first = 2 * usize::from(self.rest().starts_with(b"\\"));
         let first = first.min(self.rest().len());
         let length = self.rest()[first..].iter().position(ends);
@@ -146,7 +147,7 @@ impl Scanner<'_, '_> {
         if !matches!(text.as_bytes(), [b'0'..=b'9' | b'-' | b'+', ..]) {
             return Part::Word(word);
         }
-        // `12N`, `12M` and `12.0` are 12 as well.
+        // `12N`, `12M` and `12.0` all equal 12.
         let number = text
             .parse()
             .ok()

@@ -1,17 +1,19 @@
-//! Scans JSON. What is wrong with a text is told by `serde_json`, which needs several times as long.
+//! A fast JSON parser. Invalid input is parsed again by `serde_json`, which is several times slower, for its error
+//! message.
 
 use super::{DEPTH_MAX, Part, Scanner, Wrong};
 use serde_json::{Number, Value};
 
-/// Up to this size each whole number is one fraction, and no other.
+/// Integers below this magnitude are represented exactly by an `f64`.
 const EXACT: f64 = (1u64 << 53) as f64;
 
 impl Scanner<'_, '_> {
     pub fn json(mut self) -> Result<usize, Wrong> {
         let scanned = self.value(0);
-        match scanned.is_some() && self.peek().is_none() {
-            true => Ok(self.at),
-            false => Err(wrong(self.text)),
+        if scanned.is_some() && self.peek().is_none() {
+            Ok(self.at)
+        } else {
+            Err(wrong(self.text))
         }
     }
 
@@ -40,7 +42,7 @@ impl Scanner<'_, '_> {
         Some(())
     }
 
-    /// What is no list and no map.
+    /// Parses a value other than an array or object.
     #[inline]
     fn scalar(&mut self) -> Option<Part> {
         match self.peek()? {
@@ -64,7 +66,7 @@ impl Scanner<'_, '_> {
         let opened = self.open();
         self.at += 1;
         let mut is_empty = true;
-        // Most lists hold whole numbers alone.
+        // Fast path: most arrays contain only integers.
         while open == b'[' && matches!(self.peek()?, b'-' | b'0'..=b'9') {
             let number = self.number()?;
             self.add(number);
@@ -97,7 +99,7 @@ impl Scanner<'_, '_> {
         Some(())
     }
 
-    /// A name and its colon. One that is a number stands for it: JSON can't have it otherwise.
+    /// Parses an object key and its colon. A numeric key becomes an integer, because JSON cannot express integer keys.
     fn name(&mut self) -> Option<()> {
         if self.take()? != b'"' {
             return None;
@@ -130,7 +132,7 @@ impl Scanner<'_, '_> {
             at += 1;
         }
         let goes_on = matches!(bytes.get(at), Some(b'.' | b'e' | b'E'));
-        // So many digits surely fit.
+        // Up to 18 digits cannot overflow.
         let fits = (1..19).contains(&(at - first)) && (at - first == 1 || bytes[first] != b'0');
         if goes_on || !fits {
             return self.unusual_number();
@@ -139,7 +141,7 @@ impl Scanner<'_, '_> {
         Some(Part::Int(if is_negative { -number } else { number }))
     }
 
-    /// A whole number may be written as `7.0`, or be too large for us.
+    /// The slow path for numbers such as `7.0`, fractions, and integers beyond 64 bits.
     #[cold]
     fn unusual_number(&mut self) -> Option<Part> {
         let start = self.at;
@@ -187,17 +189,18 @@ fn wrong(text: &str) -> Wrong {
     };
     let lines = text.split_inclusive('\n').take(error.line() - 1);
     let before: usize = lines.map(str::len).sum();
-    // Column 0 is the end of the line before.
+    // Column 0 refers to the end of the previous line.
     let offset = (before + error.column()).saturating_sub(1);
-    // Without the place, which is told by our own error.
+    // Strip the position, which the caller's error already includes.
     let said = error.to_string();
     let said = said.split(" at line ").next().unwrap_or_default();
     let rest = text.get(offset..).unwrap_or_default();
     let ends = |sign: char| sign.is_ascii_whitespace() || ",}]".contains(sign);
     let word = rest.split(ends).next().unwrap_or_default();
-    let problem = match said == "expected value" && (1..=20).contains(&word.len()) {
-        true => format!("not an event: {word} where a value should be"),
-        false => format!("not an event: {said}"),
+    let problem = if said == "expected value" && (1..=20).contains(&word.len()) {
+        format!("invalid JSON: expected a value, found {word}")
+    } else {
+        format!("invalid JSON: {said}")
     };
     Wrong {
         offset,

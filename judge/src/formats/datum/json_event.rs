@@ -1,11 +1,12 @@
-//! A shortcut for events in JSON that are written as most are: known fields, with numbers and texts without escapes. Of
-//! anything unusual, scanning the event as a whole tells more.
+//! A fast path for typical JSON events, which have only known fields with numbers and unescaped strings. Anything else
+//! falls back to the full parser.
 
 use super::{Datum, Tape};
 use crate::formats::line::{FIELDS, Fields};
 
 impl Tape {
-    /// Fills in the fields of an event, if it is such a one. One value of another kind may go on the tape, which must be empty.
+    /// Extracts the fields of a typical event, or returns `None`. At most one other value may be parsed onto the tape,
+    /// which must be empty.
     pub fn fields<'t>(&'t mut self, text: &'t str, fields: &mut Fields<'t>) -> Option<()> {
         let mut rest = text.as_bytes().strip_prefix(b"{")?;
         let mut on_tape = None;
@@ -38,10 +39,10 @@ impl Tape {
     }
 }
 
-/// Which of the [`FIELDS`] a text begins with, and what follows its colon.
+/// Returns the index in [`FIELDS`] of the name at the start of `text`, and the text after its colon.
 #[inline]
 fn name(text: &[u8]) -> Option<(usize, &[u8])> {
-    /// With a name that the compiler knows, this takes a few instructions.
+    /// Matches a name that is known at compile time, which takes only a few instructions.
     #[inline]
     fn named<const FIELD: usize>(text: &[u8]) -> Option<(usize, &[u8])> {
         let behind = text.strip_prefix(FIELDS[FIELD].as_bytes())?;
@@ -59,7 +60,7 @@ fn name(text: &[u8]) -> Option<(usize, &[u8])> {
     }
 }
 
-/// The value that a text begins with, and its length. What follows it is for the caller to look at.
+/// Returns the scalar at the start of `text` and its length. The caller must validate what follows.
 #[inline]
 fn scalar(text: &str) -> Option<(Datum<'_>, usize)> {
     match text.as_bytes() {
@@ -76,7 +77,7 @@ fn scalar(text: &str) -> Option<(Datum<'_>, usize)> {
                 number = number.wrapping_mul(10).wrapping_add((digit - b'0').into());
                 length += 1;
             }
-            // So many digits have not wrapped around.
+            // Up to 19 digits cannot have overflowed a `u64`.
             let number = i64::try_from(number).ok().filter(|_| length <= 19)?;
             Some((Datum::Int(number), length))
         }

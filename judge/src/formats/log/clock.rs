@@ -1,12 +1,13 @@
-//! The times at which lines of a log were written.
+//! Parses the timestamps of log lines.
 
-/// Of a line that begins with `2024-01-01 10:00:00,123`, or has it in its first brackets: nanoseconds since 1970.
+/// Returns nanoseconds since the Unix epoch for a line that has `2024-01-01 10:00:00,123` at its start or in its first
+/// brackets.
 pub fn time(line: &str) -> Option<u64> {
     let time = milliseconds(line).or_else(|| milliseconds(line.split_once('[')?.1))?;
     time.checked_mul(1_000_000)
 }
 
-/// Since the beginning of 1970.
+/// Parses a leading timestamp as milliseconds since the Unix epoch.
 fn milliseconds(line: &str) -> Option<u64> {
     let stamp = line.get(..23)?;
     let bytes = stamp.as_bytes();
@@ -20,7 +21,7 @@ fn milliseconds(line: &str) -> Option<u64> {
     Some((days * 86_400 + seconds) * 1000 + number(20, 23)?)
 }
 
-/// From the beginning of 1970 to a day of the Gregorian calendar.
+/// Returns the number of days from the Unix epoch to a Gregorian date.
 fn days(year: u64, month: u64, day: u64) -> Option<u64> {
     const BEFORE_MONTH: [u64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
     let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
@@ -38,7 +39,7 @@ mod tests {
     #[test]
     fn stamps_are_read_as_time_since_1970() {
         assert_eq!(milliseconds("1970-01-02 00:00:01,005 x"), Some(86_401_005));
-        // As `date --utc --date` counts.
+        // The expected value comes from `date --utc --date`.
         assert_eq!(
             milliseconds("2024-03-01 00:00:00,000{GMT}"),
             Some(1_709_251_200_000)

@@ -1,4 +1,4 @@
-//! History files: `history.jsonl`, one JSON object a line.
+//! The native history format, `history.jsonl`, with one JSON object per line.
 //!
 //! The first line is the [`Header`](super::Header); every other line is an event:
 //!
@@ -9,24 +9,24 @@
 //! {"index":2,"time":500,"process":"nemesis","type":"info","f":"kill","value":["n1"]}
 //! ```
 //!
-//! Where `workload` is `plume` or `awdit`, the history was converted from that format: it tells the order within each
-//! process, and nothing of time between them.
+//! If `workload` is `plume` or `awdit`, the history was converted from that format. It then records the order within
+//! each process, but no real-time order between processes.
 //!
-//! `time` counts nanoseconds from the start of the run; `type` is `invoke`, `ok`, `fail` or `info`;
-//! `error` is there when there is one. What `value` holds:
+//! `time` is in nanoseconds since the start of the run, `type` is `invoke`, `ok`, `fail` or `info`, and `error` is
+//! optional. The content of `value` depends on the operation:
 //!
 //! | `f`      | in `invoke`  | in `ok`          | in `fail`, `info` |
 //! |----------|--------------|------------------|-------------------|
-//! | `read`   | `null`       | what was read: a number, a text, or `null` for nil | `null` |
+//! | `read`   | `null`       | the value read: a number, a string, or `null` for nil | `null` |
 //! | `write`  | the value    | the value        | the value         |
 //! | `cas`    | `[from, to]` | `[from, to]`     | `[from, to]`      |
 //! | `append` | the number   | the number       | the number        |
 //! | `list`   | `null`       | the numbers, oldest first | `null`   |
 //! | `delete` | `null`       | `null`           | `null`            |
-//! | `concat` | the text to add | the same      | the same          |
+//! | `concat` | the suffix | the same      | the same          |
 //! | `add`, `remove` | the number | the number  | the number        |
 //! | `enqueue`, `push` | the value | the value  | the value         |
-//! | `dequeue`, `pop` | `null` | the value; `null`: it was empty | `null` |
+//! | `dequeue`, `pop` | `null` | the value; `null` if empty | `null` |
 //! | `acquire` | the owner or `null` | the fencing token or `null` | the owner or `null` |
 //! | `release` | the owner or `null` | the same  | the same          |
 //! | `generate` | `null`     | the id           | `null`            |
@@ -34,14 +34,13 @@
 //! | `poll`   | the first offset | `[[offset, number], ...]` | as invoked |
 //! | `transfer` | `{"from":a,"to":b,"amount":n}`, no `key` | the same | the same |
 //! | `read-all` | `[key, ...]`, no `key` | `[[key, value], ...]` in the same order | as invoked |
-//! | `txn`    | `[["r",key,null],["w",key,value],["append",key,number],...]`, no `key` | the same with what was read | as invoked |
+//! | `txn`    | `[["r",key,null],["w",key,value],["append",key,number],...]`, no `key` | the same with the values read | as invoked |
 //!
-//! The writer is exact; the reader forgives what other tools leave out: a missing header, `index`
-//! (then the order of the lines counts), `time` (then the time of the line before) or `key` (then there
-//! is one object, [`SINGLE_KEY`]), a completion's `value` where the invocation has told it, and fields
-//! it does not know. It also takes what Jepsen writes, as JSON: `[key, value]` of independent keys, `read` for
-//! reads of all kinds, transactions without `f`. It does not forgive a line it cannot understand: only the last line may be
-//! cut.
+//! The writer always produces this exact format. The reader also accepts a missing header, `index` (the line order is
+//! used), `time` (the previous line's time is used) or `key` ([`SINGLE_KEY`] is used), a completion that omits the
+//! `value` of its invocation, and unknown fields. It accepts Jepsen's conventions in JSON too: `[key, value]` for
+//! independent keys, `read` for all kinds of read, and transactions without `f`. A malformed line is an error, except
+//! that the last line may be truncated.
 
 #[cfg(feature = "formats")]
 mod reader;
@@ -61,7 +60,7 @@ use super::Key;
 /// Version of the format that this crate writes, and the newest that it reads.
 pub const VERSION: u32 = 1;
 
-/// The key of events that name none.
+/// The key of events that do not specify one.
 pub const SINGLE_KEY: Key = Key::Int(0);
 
 #[cfg(test)]

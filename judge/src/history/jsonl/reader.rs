@@ -1,4 +1,4 @@
-//! A history file record by record, as earlier versions of this crate gave it.
+//! The deprecated record-by-record reader, kept for compatibility.
 #![allow(deprecated)]
 
 use crate::formats::{ReadError, read_part};
@@ -6,7 +6,7 @@ use crate::history::{Event, Header, NemesisEvent};
 use std::io::BufRead;
 use std::vec;
 
-#[deprecated(note = "use History::from_reader: a completion may say more of its invocation")]
+#[deprecated(note = "use History::from_reader: a completion may refine its invocation")]
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
     Header(Header),
@@ -14,8 +14,8 @@ pub enum Record {
     Nemesis(NemesisEvent),
 }
 
-/// Reads a whole file at first, then hands over what is in it.
-#[deprecated(note = "use History::from_reader: a completion may say more of its invocation")]
+/// Reads the whole file on the first call, then returns its records one at a time.
+#[deprecated(note = "use History::from_reader: a completion may refine its invocation")]
 pub struct Reader<R> {
     input: Option<R>,
     file: String,
@@ -37,17 +37,17 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// Whether the file ended in the middle of a line; known once [`read`](Self::read) has returned `None`.
+    /// Returns whether the file ended in the middle of a line. Valid once [`read`](Self::read) has returned `None`.
     pub fn truncated(&self) -> bool {
         self.truncated
     }
 
-    /// What was not understood, a sentence each.
+    /// Returns warnings about ignored input, one sentence each.
     pub fn notes(&self) -> Vec<String> {
         self.notes.clone()
     }
 
-    /// The next record, or `None` at the end.
+    /// Returns the next record, or `None` at the end.
     pub fn read(&mut self) -> Result<Option<Record>, ReadError> {
         if let Some(input) = self.input.take() {
             let (history, notes, error) = read_part(input, &self.file);

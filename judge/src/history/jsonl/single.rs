@@ -1,11 +1,11 @@
-//! One operation by itself, in the words of a history's lines: for clients that are programs of their own.
+//! Encodes a single operation and decodes its result in the history format, for external client programs.
 
 use super::write;
 use crate::formats::returned;
 use crate::{Op, Ret};
 use serde_json::Value as Json;
 
-/// What is asked for, as fields of a JSON object: `"f":"cas","key":7,"value":[1,2]`.
+/// Encodes an operation as the fields of a JSON object: `"f":"cas","key":7,"value":[1,2]`.
 pub fn asked(op: &Op) -> String {
     let mut line = Vec::new();
     write::operation(&mut line, op);
@@ -13,7 +13,7 @@ pub fn asked(op: &Op) -> String {
     String::from_utf8_lossy(&line).into_owned()
 }
 
-/// What the `value` of an `ok` says that the operation gave back; an error says what is allowed.
+/// Decodes the `value` of an `ok` response as the result of `op`. An error describes the expected value.
 pub fn given(op: &Op, value: &Json) -> Result<Ret, String> {
     returned(op, value)
 }
@@ -35,6 +35,6 @@ mod tests {
         let list = Op::List { key: 7.into() };
         assert_eq!(given(&list, &json!([3, 4])), Ok(Ret::List(vec![3, 4])));
         let error = given(&list, &json!("x")).unwrap_err();
-        assert!(error.contains("a list of whole numbers"), "{error}");
+        assert!(error.contains("a list of integers"), "{error}");
     }
 }

@@ -114,7 +114,7 @@ fn a_file_cut_anywhere_is_read_up_to_the_cut() {
             History::from_reader(part, "cut").unwrap_or_else(|e| panic!("cut at {cut}: {e}"));
         let whole_lines = part.iter().filter(|byte| **byte == b'\n').count();
         let lines = usize::from(read.header.is_some()) + read.events.len() + read.nemesis.len();
-        // A last line that lacks only its line end is whole.
+        // A last line that lacks only its newline is complete.
         let tail_whole = text.as_bytes().get(cut) == Some(&b'\n');
         assert_eq!(lines, whole_lines + usize::from(tail_whole), "cut at {cut}");
         let clean = cut == 0 || tail_whole || part.ends_with(b"\n");
@@ -148,15 +148,15 @@ fn errors_name_the_place_and_what_was_expected() {
     for (line, expected) in [
         (
             r#"{"process":3,"type":"o"#,
-            "h.jsonl:2:22: not an event: EOF while parsing a string",
+            "h.jsonl:2:22: invalid JSON: EOF while parsing a string",
         ),
         (
             r#"garbage"#,
-            "h.jsonl:2:1: not an event: garbage where a value should be",
+            "h.jsonl:2:1: invalid JSON: expected a value, found garbage",
         ),
         (
             r#"{"process":1,"value":NaN}"#,
-            "h.jsonl:2:22: not an event: NaN where a value should be",
+            "h.jsonl:2:22: invalid JSON: expected a value, found NaN",
         ),
         (
             r#"{"process":"x","type":"ok","f":"write"}"#,
@@ -192,15 +192,15 @@ fn errors_name_the_place_and_what_was_expected() {
         ),
         (
             r#"{"process":3,"type":"ok","f":"write","key":7,"value":2}"#,
-            "h.jsonl:2:46: process 3 completes its write with another value than it invoked",
+            "h.jsonl:2:46: process 3 completes its write with a different value than it invoked",
         ),
         (
             r#"{"process":3,"type":"invoke","f":"read","key":7}"#,
-            "h.jsonl:2:2: process 3 invokes read while its write (index 0) is still open; after an unknown outcome a client goes on as a new process",
+            "h.jsonl:2:2: process 3 invokes read while its write (index 0) is still open; after an unknown outcome a client must continue as a new process",
         ),
         (
             r#"{"index":0,"process":4,"type":"invoke","f":"read","key":7}"#,
-            "h.jsonl:2:2: index 0 after index 0: lines are doubled or out of order",
+            "h.jsonl:2:2: index 0 after index 0: lines are duplicated or out of order",
         ),
         (
             r#"{"version":1}"#,
@@ -231,7 +231,7 @@ fn a_process_whose_operation_ended_unknown_never_invokes_again() {
 
 #[test]
 fn a_failed_write_loses_and_doubles_nothing() {
-    /// Takes ten bytes, then fails once.
+    /// A writer that accepts `room` bytes and then fails once.
     struct Full {
         taken: Vec<u8>,
         room: usize,
@@ -268,7 +268,7 @@ fn a_failed_write_loses_and_doubles_nothing() {
     assert_eq!(read.events, history.events);
 }
 
-/// One of each operation with a result it can have.
+/// Returns one example of each operation with a possible result.
 fn each() -> Vec<(Op, Ret)> {
     let key = || Key::from("k");
     let one = Value::Int(1);
@@ -468,7 +468,7 @@ fn a_line_without_end_does_not_fill_the_memory() {
     let error = History::from_reader(endless, "endless").unwrap_err();
     assert_eq!(
         error.to_string(),
-        "endless:1:1: a line of more than 64 MiB is no event"
+        "endless:1:1: the line is longer than 64 MiB"
     );
 }
 
@@ -491,7 +491,7 @@ fn records_come_one_by_one_up_to_what_is_wrong() {
     let mut expected: Vec<Record> = history.events.into_iter().map(Record::Event).collect();
     expected.insert(4, fault);
     assert_eq!(records, expected);
-    assert_eq!(error, "h:13:1: not an event: wrong where a value should be");
+    assert_eq!(error, "h:13:1: invalid JSON: expected a value, found wrong");
     assert_eq!(reader.read().unwrap(), None);
     assert!(!reader.truncated() && reader.notes().is_empty());
 }
@@ -525,7 +525,7 @@ fn events_are_read_from_an_array_or_over_several_lines_too() {
     );
     assert_eq!(
         read("[7]").unwrap_err(),
-        "h.jsonl:1:2: an event is a map, not 7"
+        "h.jsonl:1:2: an event must be a map, not 7"
     );
 }
 
@@ -534,19 +534,19 @@ fn a_field_under_another_name_is_not_passed_over() {
     for (line, expected) in [
         (
             r#"{"process":0,"type":"invoke","f":"write","vaule":7}"#,
-            r#"field "value" is missing; there is "vaule", which is not known"#,
+            r#"field "value" is missing; found the unknown field "vaule" instead"#,
         ),
         (
             r#"{"client":0,"type":"invoke","f":"write","value":7}"#,
-            r#"field "process" is missing; there is "client", which is not known"#,
+            r#"field "process" is missing; found the unknown field "client" instead"#,
         ),
         (
             r#"{"process":0,"type":"invoke","op":"write","value":7}"#,
-            r#"field "f" is missing; there is "op", which is not known"#,
+            r#"field "f" is missing; found the unknown field "op" instead"#,
         ),
         (
             r#"{"process":0,"type":"invoke","f":"write","Key":"a","value":7}"#,
-            r#"field "Key" is not known; it is written "key""#,
+            r#"unknown field "Key"; did you mean "key"?"#,
         ),
     ] {
         let error = read(line).unwrap_err();
@@ -555,7 +555,11 @@ fn a_field_under_another_name_is_not_passed_over() {
     let answer = r#"{"process":1,"type":"invoke","f":"read"}
 {"process":1,"type":"ok","f":"read","result":9}"#;
     let error = read(answer).unwrap_err();
-    assert!(error.starts_with(r#"h.jsonl:2:1: field "value" is missing; there is "result""#));
+    assert!(
+        error.starts_with(
+            r#"h.jsonl:2:1: field "value" is missing; found the unknown field "result""#
+        )
+    );
 }
 
 fn notes(text: &str) -> Vec<String> {
@@ -570,13 +574,10 @@ fn what_was_not_read_is_told_once() {
     let noted = notes(&text.replace("\"key\"", "\"k\""));
     assert_eq!(
         noted,
-        ["fields that are not known were left out: \"k\" (line 1, maybe for \"key\")"]
+        ["ignored unknown fields: \"k\" (line 1, did you mean \"key\"?)"]
     );
     let noted = notes(r#"{"version":1,"modle":"register"}"#);
-    assert_eq!(
-        noted,
-        ["fields that are not known were left out: \"modle\" (line 1)"]
-    );
+    assert_eq!(noted, ["ignored unknown fields: \"modle\" (line 1)"]);
     let faults = read(r#"{"process":"nemesis","f":"kill"}"#).unwrap().nemesis;
     assert_eq!((faults.len(), &*faults[0].f), (1, "kill"));
     let noted = notes(
@@ -585,7 +586,7 @@ fn what_was_not_read_is_told_once() {
     );
     assert_eq!(
         noted,
-        ["\"value\" is missing where one is due, and counts as nil, first in line 2"]
+        ["a missing \"value\" was treated as nil, first on line 2"]
     );
 }
 
@@ -604,7 +605,7 @@ fn time_does_not_go_back() {
         joined.starts_with("h.jsonl:3:1: time goes back from 50 to 20"),
         "{joined}"
     );
-    // Threads that cross each other while they write.
+    // Concurrent threads may write their lines slightly out of order.
     let second = 1_000_000_000;
     let crossed = read(&events([0, second, second - 2_000_000, second])).unwrap();
     assert_eq!(crossed.events[2].time, second);
@@ -626,7 +627,7 @@ fn numbers_beyond_our_own_name_things_and_are_not_calculated_with() {
     );
     for (value, expected) in [
         ("9223372036854775808", "so at most 9223372036854775807"),
-        ("1e30", "expected a whole number"),
+        ("1e30", "expected an integer"),
     ] {
         let line =
             format!("{{\"process\":0,\"type\":\"invoke\",\"f\":\"publish\",\"value\":{value}}}");

@@ -1,17 +1,17 @@
-//! Writes history files, an event at a time, cheaply enough to sit in the path of every operation.
+//! Writes history files one event at a time. It is on the hot path of every operation.
 
 use super::super::{Event, Header, Mop, NemesisEvent, Op, Phase, Ret, Seen, elements};
 use crate::kafka::request::Request;
 use serde::Serialize;
 use std::io::{self, Write};
 
-/// Bytes that are gathered before they go to the file.
+/// Number of bytes to buffer before writing to the file.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Appends events to a history file. Whole lines are handed to the file at once, so a process that is
-/// killed leaves whole lines; [`flush`](Writer::flush) bounds how many are still missing.
+/// Appends events to a history file. Only complete lines are written, so a killed process leaves a readable file. Call
+/// [`flush`](Writer::flush) periodically to bound how many events can be lost.
 ///
-/// Dropping the writer does not flush: an error would be lost. Call `flush` or
+/// Dropping the writer does not flush it, because an error would be lost. Call `flush` or
 /// [`into_inner`](Writer::into_inner).
 #[derive(Debug)]
 pub struct Writer<W: Write> {
@@ -20,7 +20,7 @@ pub struct Writer<W: Write> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Starts a file with its header, which is written through at once.
+    /// Creates a writer, and writes and flushes the header.
     pub fn new(out: W, header: &Header) -> io::Result<Self> {
         let mut writer = Self::without_header(out);
         serde_json::to_writer(&mut writer.buffer, header)?;
@@ -29,7 +29,7 @@ impl<W: Write> Writer<W> {
         Ok(writer)
     }
 
-    /// Starts a file that does not say what it is of.
+    /// Creates a writer for a file without a header.
     pub fn without_header(out: W) -> Self {
         Self {
             out,
@@ -37,13 +37,13 @@ impl<W: Write> Writer<W> {
         }
     }
 
-    /// Adds an event of a client.
+    /// Appends a client event.
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
         write_event(&mut self.buffer, event);
         self.spill()
     }
 
-    /// Adds an event of the nemesis.
+    /// Appends a nemesis event.
     pub fn append_nemesis(&mut self, event: &NemesisEvent) -> io::Result<()> {
         let line = &mut self.buffer;
         text(line, "{\"index\":");
@@ -58,13 +58,13 @@ impl<W: Write> Writer<W> {
         self.spill()
     }
 
-    /// Hands everything to the file, and the file's own buffer to the operating system.
+    /// Writes all buffered events and flushes the underlying writer.
     pub fn flush(&mut self) -> io::Result<()> {
         self.write_through()?;
         self.out.flush()
     }
 
-    /// Flushes and gives the file back, for example to sync it.
+    /// Flushes and returns the underlying writer, for example to sync it.
     pub fn into_inner(mut self) -> io::Result<W> {
         self.flush()?;
         Ok(self.out)
@@ -81,8 +81,8 @@ impl<W: Write> Writer<W> {
         self.write_through()
     }
 
-    /// What could not be written stays in the buffer, so that nothing is lost or doubled when the
-    /// caller has made room and tries again.
+    /// Writes the buffer. Unwritten bytes stay buffered, so nothing is lost or duplicated if the caller frees space and
+    /// retries.
     fn write_through(&mut self) -> io::Result<()> {
         let mut written = 0;
         let result = loop {
@@ -146,7 +146,7 @@ fn kafka_request(line: &mut Vec<u8>, event: &Event, request: &Request) {
     }
 }
 
-/// Which operation on what, up to its value.
+/// Writes the `f` and `key` fields, and the name of the `value` field.
 pub(super) fn operation(line: &mut Vec<u8>, op: &Op) {
     text(line, "\"f\":\"");
     text(line, op.name());
@@ -158,7 +158,7 @@ pub(super) fn operation(line: &mut Vec<u8>, op: &Op) {
     text(line, ",\"value\":");
 }
 
-/// What an operation was invoked with.
+/// Writes the argument of an operation.
 pub(super) fn argument(line: &mut Vec<u8>, op: &Op) {
     match op {
         Op::Write { value: v, .. } | Op::Enqueue { value: v, .. } | Op::Push { value: v, .. } => {
@@ -218,7 +218,7 @@ fn steps(line: &mut Vec<u8>, ops: &[Mop], seen: &[Seen]) {
     line.push(b']');
 }
 
-/// A list with the values that its elements stand for.
+/// Serializes a list with its interned elements replaced by their values.
 struct Elements<'a>(&'a [i64]);
 
 impl Serialize for Elements<'_> {
@@ -233,5 +233,5 @@ fn text(line: &mut Vec<u8>, text: &str) {
 
 fn json(line: &mut Vec<u8>, value: impl Serialize) {
     serde_json::to_writer(line, &value)
-        .expect("all of an event has a JSON form, and a Vec takes all bytes");
+        .expect("events are serializable, and writing to a Vec cannot fail");
 }

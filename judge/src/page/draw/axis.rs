@@ -1,16 +1,16 @@
-//! Where values have their places in a picture, and which of them are marked.
+//! Maps values to pixel coordinates and chooses tick marks.
 
-/// Gives each value a place between two pixels; values beyond its ends are drawn at them.
+/// A mapping from a range of values to a range of pixels. Values outside the range are clamped.
 #[derive(Clone, Copy, Debug)]
 pub struct Axis {
     values: (f64, f64),
     pixels: (i32, i32),
-    /// What makes equal distances: the value itself, or its logarithm.
+    /// The scale function, such as the identity or a logarithm.
     of: fn(f64) -> f64,
 }
 
 impl Axis {
-    /// From the first value, at the first pixel, to the last.
+    /// Creates a linear axis that maps `values.0` to `pixels.0` and `values.1` to `pixels.1`.
     pub fn new(values: (f64, f64), pixels: (i32, i32)) -> Self {
         Self {
             values,
@@ -19,12 +19,12 @@ impl Axis {
         }
     }
 
-    /// Equal distances for equal steps of a function that grows, such as the logarithm.
+    /// Sets the scale function, which must be increasing, such as a logarithm.
     pub fn by(self, of: fn(f64) -> f64) -> Self {
         Self { of, ..self }
     }
 
-    /// Logarithmic, from one power of ten to another with all of these values between them.
+    /// Creates a logarithmic axis that covers `values` and starts and ends at a power of ten.
     pub fn decades(values: impl Iterator<Item = f64>, pixels: (i32, i32)) -> Self {
         let (low, high) = values.fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), value| {
             (low.min(value), high.max(value))
@@ -40,12 +40,12 @@ impl Axis {
         self.pixels.0 + (part * f64::from(self.pixels.1 - self.pixels.0)).round() as i32
     }
 
-    /// The multiples of a round number on this axis, which divide it into at most so many parts.
+    /// Returns ticks at multiples of a round number that divide the axis into at most `parts` intervals.
     pub fn steps(&self, parts: u32) -> Vec<f64> {
         self.multiples(round_step(self.values.1 - self.values.0, parts))
     }
 
-    /// The same for bytes: round in KiB, MiB and so on.
+    /// Like [`steps`](Self::steps), but the ticks are round numbers of KiB, MiB and so on.
     pub fn steps_of_bytes(&self, parts: u32) -> Vec<f64> {
         let most = self.values.1;
         let unit = 1024f64.powf(most.max(1.0).log(1024.0).floor());
@@ -55,10 +55,13 @@ impl Axis {
 
     fn multiples(&self, step: f64) -> Vec<f64> {
         let (from, to) = self.values;
-        // 3 fifths and not 3 times 0.2, which is 0.6000000000000001.
-        let nth = |n: i64| match step < 1.0 {
-            true => n as f64 / (1.0 / step).round(),
-            false => n as f64 * step,
+        // Compute 3 / 5 rather than 3 * 0.2, which is 0.6000000000000001.
+        let nth = |n: i64| {
+            if step < 1.0 {
+                n as f64 / (1.0 / step).round()
+            } else {
+                n as f64 * step
+            }
         };
         let first = (from / step).ceil() as i64;
         (first..)
@@ -69,13 +72,13 @@ impl Axis {
 
     pub fn powers_of_ten(&self) -> Vec<f64> {
         let [from, to] = [self.values.0, self.values.1].map(f64::log10);
-        // What is a power itself may come out a little beside its whole number.
+        // The logarithm of an exact power of ten may be slightly off an integer.
         let powers = (from - 1e-9).ceil() as i32..=(to + 1e-9).floor() as i32;
         powers.map(|power| 10f64.powi(power)).collect()
     }
 }
 
-/// 1, 2 or 5 of a power of ten, which divides a span into at most so many parts.
+/// Returns the smallest step of 1, 2 or 5 times a power of ten that divides `span` into at most `parts` intervals.
 fn round_step(span: f64, parts: u32) -> f64 {
     let least = span / f64::from(parts);
     let magnitude = 10f64.powf(least.log10().floor());

@@ -1,11 +1,11 @@
-//! Colours by what they are for, with a value for light and one for dark.
+//! Named colors, each with a value for the light and the dark theme.
 //!
-//! The palette is Okabe and Ito's, made for readers who see colours differently; where colour carries meaning, position,
-//! height or a label repeats it.
+//! The palette is Okabe and Ito's, which is designed for color-blind readers. Wherever color carries meaning, position,
+//! height or a label conveys it too.
 
 use crate::history::faults::FaultColor;
 
-/// Of pages and pictures alike. `f-` fills with a colour, `s-` draws lines in it.
+/// CSS shared by pages and plots. The `f-` classes set the fill color and the `s-` classes the stroke color.
 pub const STYLE: &str = "\
 :root{--page:#ffffff;--ink:#1c2128;--muted:#59636e;--grid:#d5dae0;--quiet:#e9edf1;--blue:#0072b2;\
 --sky:#3a9bd9;--green:#00855f;--amber:#d98e00;--red:#c8500a;--pink:#b8578d}\
@@ -37,7 +37,7 @@ pub enum Color {
 }
 
 impl Color {
-    /// As [`STYLE`] calls it.
+    /// Returns the color's name in [`STYLE`].
     pub fn name(self) -> &'static str {
         match self {
             Color::Page => "page",

@@ -1,8 +1,9 @@
-//! How every picture is drawn: [`Picture::draw`] gives a [`Canvas`], which has lines, bars, dots and texts, and what
-//! pictures make of them: a key, rows and columns with the values of an [`Axis`].
+//! SVG drawing primitives for all plots and diagrams. [`Picture::draw`] provides a [`Canvas`] with lines, bars, dots
+//! and text, as well as legends and grid lines for an [`Axis`].
 //!
-//! Plotters writes each shape as SVG, and only this file knows it. It takes colours as numbers, but a picture follows its
-//! reader's light or dark scheme: so each shape is written in black, and the class of its [`Color`] takes that place.
+//! The `plotters` crate renders each shape, and only this file depends on it. It takes fixed RGB colors, but plots must
+//! follow the reader's light or dark theme. Each shape is therefore rendered in black, and the color attribute is then
+//! replaced by the CSS class of its [`Color`].
 
 mod axis;
 mod colors;
@@ -10,7 +11,7 @@ mod colors;
 pub use axis::Axis;
 pub use colors::Color;
 pub use colors::STYLE;
-/// Which part of a text is at its place.
+/// The horizontal alignment of text relative to its anchor point.
 pub use plotters::style::text_anchor::HPos as Side;
 
 use maud::{PreEscaped, html};
@@ -21,17 +22,17 @@ use std::fmt::Debug;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Picture {
-    /// File name without its ending.
+    /// The file name without its extension.
     pub name: String,
-    /// What the picture shows, in a line.
+    /// A one-line description of the plot.
     pub title: String,
     width: i32,
     height: i32,
-    /// The inside of the root element.
+    /// The content of the root `svg` element.
     body: String,
 }
 
-/// The size of a picture, and the part of it in which values have their places, in pixels.
+/// The size of a plot and the bounds of its data area, in pixels.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame {
     pub width: i32,
@@ -43,7 +44,8 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// As wide as a page, with room for texts on the left. Heights: above the values, of them, and below.
+    /// Creates a page-wide frame with room for labels on the left. The arguments are the heights of the top margin, the
+    /// data area and the bottom margin.
     pub const fn new(above: i32, values: i32, below: i32) -> Self {
         Self {
             width: 980,
@@ -76,7 +78,7 @@ impl Picture {
             body: String::new(),
         };
         draw(&mut canvas);
-        // Said once at the root, or so anyway.
+        // Drop attributes that are SVG defaults or are set on the root element.
         let defaults = [
             " opacity=\"1\"",
             " stroke=\"none\"",
@@ -95,18 +97,18 @@ impl Picture {
         }
     }
 
-    /// For a page that has [`STYLE`] and says the title itself.
+    /// Returns the SVG for embedding in a page that includes [`STYLE`] and displays the title itself.
     pub fn inline(&self) -> String {
         self.svg("class=\"plot\" role=\"img\"", 0, "")
     }
 
-    /// The same for a place of this width, at most so many times as large as it was drawn. One that is wider is scrolled
-    /// there, not shrunk.
+    /// Like [`inline`](Self::inline), for a container of the given width. The plot is enlarged by at most the factor
+    /// `times`. A plot that is wider than the container scrolls instead of shrinking.
     pub fn within(&self, width: i32, times: f64) -> String {
         let least = if self.width > width { self.width } else { 0 };
         let most = f64::from(self.width) * times;
         let style = format!("min-width:{least}px;max-width:{most:.0}px");
-        // What is in it can be reached, as in no image.
+        // Unlike the role `img`, the role `group` keeps the children accessible.
         self.svg(
             &format!("class=\"plot\" role=\"group\" style=\"{style}\""),
             0,
@@ -114,7 +116,7 @@ impl Picture {
         )
     }
 
-    /// A document of its own, with its title above.
+    /// Returns a standalone SVG document with the title at the top.
     pub fn document(&self) -> String {
         let title = format!(
             "<style>{STYLE}svg{{background:var(--page)}}</style>\
@@ -150,13 +152,13 @@ pub struct Font {
 }
 
 impl Font {
-    /// For what a row or a shape is called.
+    /// The font for the names of rows and shapes.
     pub const NAME: Self = Self {
         size: 12.0,
         color: Color::Ink,
         bold: false,
     };
-    /// For values and remarks.
+    /// The font for values and notes.
     pub const SMALL: Self = Self {
         size: 11.0,
         color: Color::Muted,
@@ -176,12 +178,12 @@ impl Font {
     }
 }
 
-/// About how wide a small text is, in the widest of the fonts that a picture asks for.
+/// Estimates the width in pixels of small text, in the widest font that a plot may use.
 pub fn width(text: &str) -> i32 {
     7 * text.chars().count() as i32
 }
 
-/// Lines by their look and width.
+/// A line style and its width.
 #[derive(Clone, Copy, Debug)]
 pub enum Line {
     Solid(u32),
@@ -189,10 +191,10 @@ pub enum Line {
     Dotted(u32),
 }
 
-/// Pixels from the left and from the top.
+/// An (x, y) position in pixels from the top left corner.
 pub type Point = (i32, i32);
 
-/// A picture that is being drawn. Pairs called `x` and `y` are where something begins and ends.
+/// A drawing surface. Parameters named `x` and `y` that are pairs give a start and an end coordinate.
 pub struct Canvas {
     pub frame: Frame,
     body: String,
@@ -203,7 +205,7 @@ impl Canvas {
         self.path([from, to], color, Line::Solid(1));
     }
 
-    /// A line through points; a single one is a dot.
+    /// Draws a polyline. A single point is drawn as a dot.
     pub fn path(&mut self, points: impl IntoIterator<Item = Point>, color: Color, line: Line) {
         let points: Vec<Point> = points.into_iter().collect();
         match points[..] {
@@ -218,21 +220,21 @@ impl Canvas {
         }
     }
 
-    /// The outline of a box.
+    /// Draws the outline of a rectangle.
     pub fn outline(&mut self, x: (i32, i32), y: (i32, i32), color: Color, line: Line) {
         self.stroked(color, line, |plotters, style| {
             plotters.draw_rect((x.0, y.0), (x.1, y.1), style, false)
         });
     }
 
-    /// What an outline encloses.
+    /// Fills a polygon.
     pub fn area(&mut self, outline: impl IntoIterator<Item = Point>, color: Color, opacity: f64) {
         self.filled(color, opacity, |plotters, style| {
             plotters.fill_polygon(outline, style)
         });
     }
 
-    /// What lies between a line and the floor below it.
+    /// Shades the area between a polyline and the y coordinate `floor`.
     pub fn under(&mut self, line: &[Point], floor: i32, color: Color) {
         if let [first, .., last] = line {
             let below = [(last.0, floor), (first.0, floor)];
@@ -240,7 +242,7 @@ impl Canvas {
         }
     }
 
-    /// At least a pixel wide.
+    /// Fills a rectangle that is at least one pixel wide.
     pub fn bar(&mut self, x: (i32, i32), y: (i32, i32), color: Color, opacity: f64) {
         let corners = ((x.0, y.0), (x.1.max(x.0 + 1), y.1));
         self.filled(color, opacity, |plotters, style| {
@@ -254,18 +256,19 @@ impl Canvas {
         });
     }
 
-    /// A value that is only known to be at least so much: the mark points to where it may be.
+    /// Draws an upward triangle, which marks a value as a lower bound.
     pub fn at_least(&mut self, (x, y): Point, color: Color) {
         self.area([(x - 4, y + 3), (x + 4, y + 3), (x, y - 5)], color, 1.0);
     }
 
-    /// A text beside its place, or around it; its middle is as high as that.
+    /// Draws text that is vertically centered on `at` and horizontally aligned by `side`.
     pub fn label(&mut self, text: impl AsRef<str>, at: Point, font: Font, side: Side) {
-        // Plotters takes points of 1.24 pixels.
+        // Plotters measures font sizes in units of 1/1.24 pixels.
         let family = ("sans-serif", font.size * 1.24).into_font();
-        let weight = match font.bold {
-            true => FontStyle::Bold,
-            false => FontStyle::Normal,
+        let weight = if font.bold {
+            FontStyle::Bold
+        } else {
+            FontStyle::Normal
         };
         let style = family.style(weight).color(&BLACK);
         let style = style.pos(Pos::new(side, VPos::Center));
@@ -284,12 +287,12 @@ impl Canvas {
         }
     }
 
-    /// Names in their colours above the values.
+    /// Draws a legend above the data area.
     pub fn key(&mut self, entries: &[(&str, Color)]) {
         self.key_from(self.frame.left, entries);
     }
 
-    /// The same from further left; what has no room goes a line down.
+    /// Draws a legend that starts at the x coordinate `left` and wraps if necessary.
     pub fn key_from(&mut self, left: i32, entries: &[(&str, Color)]) {
         let mut y = 12;
         let mut x = left;
@@ -304,7 +307,7 @@ impl Canvas {
         }
     }
 
-    /// Lines across the picture at values, which stand on the left.
+    /// Draws horizontal grid lines at `values`, labelled on the left.
     pub fn rows(&mut self, y: &Axis, values: Vec<f64>, text: impl Fn(f64) -> String) {
         let Frame { left, right, .. } = self.frame;
         for value in values {
@@ -314,25 +317,24 @@ impl Canvas {
         }
     }
 
-    /// Lines down the picture at values, which stand below.
+    /// Draws vertical grid lines at `values`, labelled below.
     pub fn columns(&mut self, x: &Axis, values: Vec<f64>, text: impl Fn(f64) -> String) {
         for value in values {
             let (x, text) = (x.at(value), text(value));
             self.column(x, Color::Grid);
-            // The last one would run out of the picture.
+            // Keep the last label inside the plot.
             let at = x.min(self.frame.width - width(&text) / 2);
             let below = (at, self.frame.bottom + 12);
             self.label(text, below, Font::SMALL, Side::Center);
         }
     }
 
-    /// A line down the picture.
+    /// Draws a vertical line across the data area.
     pub fn column(&mut self, x: i32, color: Color) {
         self.line((x, self.frame.top), (x, self.frame.bottom), color);
     }
 
-    /// Shapes that belong together. What is `told` shows when a reader points at them; those that also have a class can be
-    /// reached by keys.
+    /// Groups shapes and gives them a tooltip. A group with both a class and a tooltip can receive keyboard focus.
     pub fn group(&mut self, class: &str, told: &str, draw: impl FnOnce(&mut Self)) {
         let before = std::mem::take(&mut self.body);
         draw(self);
@@ -377,7 +379,7 @@ impl Canvas {
         });
     }
 
-    /// Writes a shape, without the root element that plotters puts around it and with a class in the place of its colour.
+    /// Appends a shape, stripping the root element that plotters adds and replacing the color by a CSS class.
     fn shape<E: Debug>(
         &mut self,
         colored: &str,
@@ -385,7 +387,8 @@ impl Canvas {
         draw: impl FnOnce(&mut SVGBackend<'_>) -> Result<(), E>,
     ) {
         let mut text = String::new();
-        draw(&mut SVGBackend::with_string(&mut text, (0, 0))).expect("a string takes any text");
+        draw(&mut SVGBackend::with_string(&mut text, (0, 0)))
+            .expect("writing to a string cannot fail");
         let (_, shape) = text.split_once('\n').unwrap_or_default();
         let shape = shape.trim_end().trim_end_matches("</svg>");
         let (black, class) = (

@@ -1,7 +1,8 @@
-//! Any input as UTF-8: compressed or not, with or without a byte-order mark, in UTF-8 or UTF-16.
+//! Decodes input to UTF-8. It may be compressed, have a byte-order mark, and be in UTF-8 or UTF-16.
 //!
-//! What can't be read as text is refused by name: archives, other compressions, binary files, folders. Histories are
-//! read as they come ([`Text`]), settings as a whole ([`settings`]).
+//! Input that is not text, such as an archive, an unsupported compression format, a binary file or a directory, is
+//! rejected with an error that identifies it. Histories are streamed ([`Text`]), and configuration files are read whole
+//! ([`settings`]).
 
 mod packed;
 mod returns;
@@ -18,26 +19,26 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use utf16::{Order, Utf16};
 
-/// Bytes at the beginning that are looked at before anything is read.
+/// Number of leading bytes that are inspected to detect the format.
 const BEGINNING: u64 = 4096;
 
-/// Bytes that are taken from a file at a time.
+/// Size of the file read buffer in bytes.
 const BUFFER: usize = 64 << 10;
 
-/// Longer settings are refused: nobody writes them, and each byte may cost many in memory.
+/// Maximum size of a configuration file. No real one is larger, and parsing multiplies the size in memory.
 pub const SETTINGS_MAX: u64 = 4 << 20;
 
-/// The text of an input, as it comes.
+/// A reader that decompresses and decodes its input to UTF-8.
 pub struct Text<R: BufRead> {
-    /// The first bytes of the text, which were looked at already.
+    /// The first bytes of the text, which were already read for format detection.
     beginning: Cursor<Vec<u8>>,
-    /// The input ended within its beginning, and before its time.
+    /// Whether the input was truncated within those first bytes.
     cut: bool,
     compressed: bool,
     rest: Rest<R>,
 }
 
-/// A file after its first bytes were looked at.
+/// The input with its already consumed first bytes prepended.
 type WithStart<R> = io::Chain<Cursor<Vec<u8>>, Unpacked<R>>;
 
 enum Rest<R: BufRead> {
@@ -47,7 +48,7 @@ enum Rest<R: BufRead> {
 }
 
 impl<R: BufRead> Text<R> {
-    /// Looks at the beginning. An error says what the input is, if it is no text.
+    /// Detects the compression and encoding. If the input is not text, the error identifies its type.
     pub fn new(mut input: R) -> io::Result<Self> {
         let (packed, _) = beginning(&mut input)?;
         let mut unpacked = Unpacked::new(packed, input)?;
@@ -62,7 +63,9 @@ impl<R: BufRead> Text<R> {
                 Rest::Returns(Box::new(BufReader::new(Returns(unpacked))))
             }
             None => Rest::Utf8(unpacked),
-            Some(Order::Four) => return Err(refusal("UTF-32; save it as UTF-8".into())),
+            Some(Order::Four) => {
+                return Err(refusal("UTF-32 is not supported; save it as UTF-8".into()));
+            }
             Some(order) => {
                 let whole = Cursor::new(head).chain(unpacked);
                 let mut decoded = Box::new(Utf16::new(whole, order));
@@ -84,12 +87,12 @@ impl<R: BufRead> Text<R> {
         })
     }
 
-    /// The first bytes of the text, as long as nothing was read.
+    /// Returns the first bytes of the text, for format detection before reading.
     pub fn beginning(&self) -> &[u8] {
         self.beginning.get_ref()
     }
 
-    /// Whether there is no text at all, as long as nothing was read.
+    /// Returns whether the text is empty.
     pub fn is_empty(&self) -> bool {
         self.beginning.get_ref().is_empty() && !self.cut
     }
@@ -99,10 +102,11 @@ impl<R: BufRead> Text<R> {
     }
 }
 
-/// A byte-order mark, in UTF-8.
+/// The UTF-8 byte-order mark.
 const MARK: [u8; 3] = [0xef, 0xbb, 0xbf];
 
-/// The first bytes, and whether the input was cut there: then what came before is kept.
+/// Reads the first bytes, and returns whether the input was truncated within them. Bytes before the truncation are
+/// kept.
 fn beginning(input: &mut impl BufRead) -> io::Result<(Vec<u8>, bool)> {
     let mut head = Vec::new();
     match input.by_ref().take(BEGINNING).read_to_end(&mut head) {
@@ -161,13 +165,13 @@ pub fn open(path: &Path) -> io::Result<BufReader<File>> {
     if file.metadata()?.is_dir() {
         return Err(io::Error::new(
             io::ErrorKind::IsADirectory,
-            "a folder; name a file in it",
+            "is a directory; specify a file",
         ));
     }
     Ok(BufReader::with_capacity(BUFFER, file))
 }
 
-/// Reads a file of settings as a whole. The error does not name the file.
+/// Reads a whole configuration file. Errors do not include the file name.
 pub fn settings(path: &Path) -> io::Result<String> {
     let mut text = Vec::new();
     Text::new(open(path)?)?
@@ -175,7 +179,7 @@ pub fn settings(path: &Path) -> io::Result<String> {
         .read_to_end(&mut text)?;
     if text.len() as u64 > SETTINGS_MAX {
         return Err(refusal(format!(
-            "longer than {} MiB: no settings",
+            "the file exceeds the limit of {} MiB for configuration files",
             SETTINGS_MAX >> 20
         )));
     }
@@ -187,11 +191,11 @@ pub fn settings(path: &Path) -> io::Result<String> {
     })
 }
 
-/// Why bytes are no UTF-8, if they are none, for whoever has to mend the file.
+/// Returns an error message with advice if `bytes` is not valid UTF-8.
 pub fn not_utf8(bytes: &[u8]) -> Option<String> {
     let valid = str::from_utf8(bytes).err()?.valid_up_to();
     Some(format!(
-        "byte 0x{:02x} is not UTF-8, but maybe of a code page such as Windows-1252: save the file as UTF-8",
+        "byte 0x{:02x} is not UTF-8; the file may use a code page such as Windows-1252: save the file as UTF-8",
         bytes[valid]
     ))
 }

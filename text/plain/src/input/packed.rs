@@ -1,4 +1,4 @@
-//! Inputs that are compressed by gzip or zstd, which their first bytes tell.
+//! Decompresses gzip and zstd input, which is detected by its magic bytes.
 
 use super::refusal;
 use flate2::bufread::MultiGzDecoder;
@@ -6,20 +6,21 @@ use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-/// A zstd frame to pass over, as some programs write it first: the first byte is 0x50 to 0x5f.
+/// The magic bytes of a skippable zstd frame, after a first byte of 0x50 to 0x5f. Some programs write such a frame
+/// first.
 const ZSTD_SKIPPED: [u8; 3] = [0x2a, 0x4d, 0x18];
 
-/// Bytes of text that are made ready at a time.
+/// Size of the buffer for decompressed bytes.
 const READY: usize = 256 << 10;
 
-/// Text beyond this size that is so many times longer than its file is refused: it was made to fill memory or disk.
+/// Output above this size is rejected as a decompression bomb if its expansion ratio also exceeds [`EXPANSION_MAX`].
 const SUSPICIOUS: u64 = 1 << 30;
 const EXPANSION_MAX: u64 = 500;
 
-/// An input from its beginning, though that was looked at already.
+/// The input with its already consumed first bytes prepended.
 type Whole<R> = Chain<Cursor<Vec<u8>>, R>;
 
-/// What is read of a packed file, and what comes out of it up to the limit.
+/// The compressed input, with a count of the bytes consumed.
 type Packed<R> = Counted<Whole<R>>;
 type Limited<D> = BufReader<Bounded<D>>;
 
@@ -30,7 +31,7 @@ pub enum Unpacked<R: BufRead> {
 }
 
 impl<R: BufRead> Unpacked<R> {
-    /// `beginning` was taken from `input`.
+    /// Selects a decoder. `beginning` holds the bytes that were already read from `input`.
     pub fn new(beginning: Vec<u8>, input: R) -> io::Result<Self> {
         let is_gzip = beginning.starts_with(&GZIP);
         let is_zstd = beginning.starts_with(&ZSTD)
@@ -80,7 +81,7 @@ impl<R: BufRead> BufRead for Unpacked<R> {
     }
 }
 
-/// Counts the bytes that are taken from an input.
+/// Counts the bytes consumed from a reader.
 pub struct Counted<R> {
     input: R,
     taken: u64,
@@ -111,7 +112,7 @@ impl<R: BufRead> BufRead for Counted<R> {
     }
 }
 
-/// A decoder that knows how many compressed bytes it took.
+/// A decoder that reports how many compressed bytes it has consumed.
 pub trait Decoder: Read {
     fn taken(&self) -> u64;
 }
@@ -128,7 +129,7 @@ impl<R: BufRead> Decoder for MultiGzDecoder<Counted<R>> {
     }
 }
 
-/// Ends with an error where a small file gives a text without end.
+/// Wraps a decoder and fails if its output looks like a decompression bomb.
 pub struct Bounded<D> {
     decoder: D,
     given: u64,

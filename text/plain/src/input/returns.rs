@@ -1,15 +1,15 @@
-//! Lines that end in a carriage return alone, as some programs still write them.
+//! Converts line endings that consist of a lone carriage return, which some programs still write.
 
 use std::io::{self, Read};
 
-/// Whether the lines of a text end so, by its beginning.
+/// Returns whether the first bytes of a text have only carriage returns as line endings.
 pub fn end_lines(beginning: &[u8]) -> bool {
-    // Behind the last byte there may be a line feed.
+    // Ignore the last byte, which may be followed by a line feed.
     let looked_at = beginning.split_last().map_or(&[][..], |(_, before)| before);
     looked_at.contains(&b'\r') && !beginning.contains(&b'\n')
 }
 
-/// Gives carriage returns as line feeds.
+/// A reader that replaces carriage returns with line feeds.
 pub struct Returns<R>(pub R);
 
 impl<R: Read> Read for Returns<R> {

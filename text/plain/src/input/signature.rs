@@ -1,6 +1,6 @@
-//! Files that are no text, told by their first bytes.
+//! Identifies common binary file types by their magic bytes.
 
-/// What to do about any of them.
+/// The advice that is appended to the error for any of these types.
 pub const ADVICE: &str = "; unpack it or save it as text first";
 
 const KNOWN: [(&[u8], &str); 12] = [
@@ -11,10 +11,10 @@ const KNOWN: [(&[u8], &str); 12] = [
     (b"7z\xbc\xaf\x27\x1c", "a 7z archive"),
     (b"Rar!\x1a", "a rar archive"),
     (b"\x04\x22\x4d\x18", "compressed by lz4"),
-    // Jepsen's own file of a test, which has the history in a binary form.
+    // Jepsen's binary test file, which contains the history.
     (
         b"JEPSEN",
-        "a test.jepsen, whose history is in the history.edn beside it",
+        "a test.jepsen, whose history is in the history.edn next to it",
     ),
     (b"%PDF-", "a PDF"),
     (b"SQLite format 3\0", "an SQLite database"),
@@ -22,7 +22,7 @@ const KNOWN: [(&[u8], &str); 12] = [
     (b"\x7fELF", "a program"),
 ];
 
-/// Where a tar archive has its mark.
+/// The offset of the magic bytes in a tar archive.
 const TAR_AT: usize = 257;
 
 pub fn of(beginning: &[u8]) -> Option<&'static str> {

@@ -107,7 +107,7 @@ fn what_is_no_text_is_named() {
         (tar.clone(), "a tar archive"),
         (gzip(&tar), "a tar archive"),
         (b"\xfd7zXZ\0..".to_vec(), "compressed by xz"),
-        (b"JEPSEN\0\0".to_vec(), "history.edn beside it"),
+        (b"JEPSEN\0\0".to_vec(), "history.edn next to it"),
         (b"some\0thing".to_vec(), "a binary file"),
         (b"\xff\xfe\0\0x\0\0\0".to_vec(), "UTF-32"),
         (
@@ -115,7 +115,7 @@ fn what_is_no_text_is_named() {
                 .into_iter()
                 .chain([0, 0xd8, 1, 0])
                 .collect(),
-            "half a character",
+            "unpaired surrogate",
         ),
     ] {
         let error = read(&bytes).unwrap_err();
@@ -128,7 +128,7 @@ fn a_small_file_does_not_give_a_text_without_end() {
     let megabyte = 1 << 20;
     assert!(packed::is_suspicious(2_000 * megabyte, megabyte));
     assert!(!packed::is_suspicious(2_000 * megabyte, 100 * megabyte));
-    // Short texts may repeat themselves as they like.
+    // Small outputs may have any expansion ratio.
     assert!(!packed::is_suspicious(900 * megabyte, 10));
 }
 
@@ -144,8 +144,8 @@ fn settings_are_text_of_a_sensible_length() {
     let long = " ".repeat(SETTINGS_MAX as usize + 1);
     assert_eq!(
         refused(&gzip(long.as_bytes())),
-        "longer than 4 MiB: no settings"
+        "the file exceeds the limit of 4 MiB for configuration files"
     );
     let error = settings(folder.path()).unwrap_err();
-    assert_eq!(error.to_string(), "a folder; name a file in it");
+    assert_eq!(error.to_string(), "is a directory; specify a file");
 }

@@ -1,4 +1,4 @@
-//! UTF-16, as some editors and spreadsheets save text.
+//! Decodes UTF-16, which some editors and spreadsheets write.
 
 use super::refusal;
 use std::io::{self, BufRead, Read};
@@ -7,11 +7,11 @@ use std::io::{self, BufRead, Read};
 pub enum Order {
     Little,
     Big,
-    /// UTF-32, of either order.
+    /// UTF-32 in either byte order.
     Four,
 }
 
-/// How a text is laid out that is no UTF-8: by its byte-order mark, or by the zeros that letters of ASCII leave.
+/// Detects UTF-16 or UTF-32 from a byte-order mark, or from the zero bytes in ASCII characters.
 pub fn order(beginning: &[u8]) -> Option<Order> {
     match beginning {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some(Order::Four),
@@ -24,17 +24,17 @@ pub fn order(beginning: &[u8]) -> Option<Order> {
     }
 }
 
-/// Bytes of UTF-8 that are made ready at a time.
+/// Size of the buffer for decoded bytes.
 const READY: usize = 64 << 10;
 
-/// Gives UTF-16 as UTF-8.
+/// A reader that converts UTF-16 to UTF-8.
 pub struct Utf16<R> {
     input: R,
     order: Order,
     ready: Vec<u8>,
-    /// How much of it was taken.
+    /// Number of buffered bytes that have been consumed.
     taken: usize,
-    /// Met after what is ready.
+    /// An error to return once the buffer has been consumed.
     error: Option<io::Error>,
 }
 
@@ -49,7 +49,7 @@ impl<R: BufRead> Utf16<R> {
         }
     }
 
-    /// The next two bytes; an odd last one counts as a cut.
+    /// Reads the next code unit. A trailing odd byte is reported as an unexpected EOF.
     fn unit(&mut self) -> io::Result<Option<u16>> {
         if self.input.fill_buf()?.is_empty() {
             return Ok(None);
@@ -71,7 +71,7 @@ impl<R: BufRead> Utf16<R> {
         let units = [Some(first), second].into_iter().flatten();
         match char::decode_utf16(units).next() {
             Some(Ok(character)) => Ok(Some(character)),
-            _ => Err(refusal("UTF-16 with half a character in it".into())),
+            _ => Err(refusal("invalid UTF-16: unpaired surrogate".into())),
         }
     }
 
@@ -89,9 +89,10 @@ impl<R: BufRead> Utf16<R> {
                 Err(error) => self.error = Some(error),
             }
         }
-        match self.ready.is_empty() {
-            true => self.error.take().map_or(Ok(()), Err),
-            false => Ok(()),
+        if self.ready.is_empty() {
+            self.error.take().map_or(Ok(()), Err)
+        } else {
+            Ok(())
         }
     }
 }
