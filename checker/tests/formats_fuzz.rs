@@ -36,11 +36,11 @@ const TOKENS: [&[u8]; 16] = [
 ];
 
 fn corpus(target: &str) -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../fuzz/corpus")
         .join(target);
-    let mut paths: Vec<_> = fs::read_dir(&folder)
-        .unwrap_or_else(|error| panic!("{}: {error}", folder.display()))
+    let mut paths: Vec<_> = fs::read_dir(&dir)
+        .unwrap_or_else(|error| panic!("{}: {error}", dir.display()))
         .map(|entry| entry.unwrap().path())
         .collect();
     paths.sort();
@@ -57,9 +57,9 @@ fn mutated(bytes: &[u8], rng: &mut Pcg64) -> Vec<u8> {
             0 => bytes.truncate(at),
             1 => drop(bytes.drain(at..end)),
             2 => {
-                let piece = bytes[at..end].to_vec();
+                let chunk = bytes[at..end].to_vec();
                 let to = rng.random_range(0..=bytes.len());
-                bytes.splice(to..to, piece);
+                bytes.splice(to..to, chunk);
             }
             3 => {
                 let token = TOKENS[rng.random_range(0..TOKENS.len())];
@@ -82,7 +82,7 @@ fn no_reader_fails_on_its_corpus_or_on_mutations_of_it() {
                 let mut rng = Pcg64::seed_from_u64(seed << 8 | file as u64);
                 let bytes = mutated(bytes, &mut rng);
                 // Print the input if the parser panics.
-                let shown = Shown(&bytes);
+                let shown = PrintOnPanic(&bytes);
                 fuzz::parse(format, &bytes);
                 std::mem::forget(shown);
             }
@@ -127,14 +127,14 @@ fn no_reader_fails_on_fresh_mutations() {
         for _ in 0..rng.random_range(1..6) {
             bytes = mutated(&bytes, &mut rng);
         }
-        let shown = Shown(&bytes);
+        let shown = PrintOnPanic(&bytes);
         fuzz::parse(*format, &bytes);
         std::mem::forget(shown);
     });
 }
 
 #[test]
-fn the_search_finds_in_fresh_histories_what_trying_all_orders_finds() {
+fn the_search_matches_brute_force_on_fresh_histories() {
     fresh(|seed| {
         let mut bytes = [0; 40];
         Pcg64::seed_from_u64(seed).fill(&mut bytes[..]);
@@ -143,7 +143,7 @@ fn the_search_finds_in_fresh_histories_what_trying_all_orders_finds() {
 }
 
 #[test]
-fn the_search_finds_what_trying_all_orders_finds() {
+fn the_search_matches_brute_force() {
     for bytes in corpus("judge") {
         fuzz::judge(&bytes);
     }
@@ -155,9 +155,9 @@ fn the_search_finds_what_trying_all_orders_finds() {
 }
 
 /// Prints the input when dropped during a panic.
-struct Shown<'a>(&'a [u8]);
+struct PrintOnPanic<'a>(&'a [u8]);
 
-impl Drop for Shown<'_> {
+impl Drop for PrintOnPanic<'_> {
     fn drop(&mut self) {
         eprintln!("input: {}", self.0.escape_ascii());
     }

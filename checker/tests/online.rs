@@ -24,7 +24,7 @@ const BUDGET: Budget = Budget {
 };
 
 #[test]
-fn long_histories_are_judged_as_they_are_when_they_are_complete() {
+fn online_and_offline_verdicts_agree() {
     let checker = Linearizable::cas_register();
     let mut invalid = 0;
     for seed in 0..12 {
@@ -57,7 +57,7 @@ fn long_histories_are_judged_as_they_are_when_they_are_complete() {
 }
 
 #[test]
-fn what_is_held_does_not_grow_with_the_history() {
+fn memory_does_not_grow_with_the_history() {
     let held_at_most = |operations| {
         let shape = Shape {
             operations,
@@ -79,7 +79,7 @@ fn what_is_held_does_not_grow_with_the_history() {
 }
 
 #[test]
-fn a_violation_is_known_while_the_history_goes_on() {
+fn a_violation_is_detected_before_the_history_ends() {
     let mut history = history(SHAPE);
     let checker = Linearizable::cas_register();
     let planted = plant(&mut history, 0.3, |history| {
@@ -127,7 +127,7 @@ fn event(index: u64, process: u64, phase: Phase, value: i64) -> Event {
 }
 
 #[test]
-fn an_operation_that_never_ends_holds_the_judgement_up_but_not_for_ever() {
+fn an_operation_that_never_completes_eventually_exhausts_the_memory_budget() {
     let mut online = Linearizable::cas_register().online(Budget {
         memory: 1 << 20,
         ..BUDGET
@@ -147,7 +147,7 @@ fn an_operation_that_never_ends_holds_the_judgement_up_but_not_for_ever() {
 }
 
 #[test]
-fn events_that_make_no_history_are_refused() {
+fn malformed_histories_are_rejected() {
     let mut online = Linearizable::cas_register().online(BUDGET);
     online.observe(&event(0, 1, Phase::Ok(Ret::Done), 1));
     let verdict = online.finish();
@@ -159,7 +159,7 @@ fn events_that_make_no_history_are_refused() {
 }
 
 #[test]
-fn what_never_succeeded_shows_nothing() {
+fn a_history_without_a_success_is_unknown() {
     let mut online = Linearizable::cas_register().online(BUDGET);
     online.observe(&event(0, 1, Phase::Invoke, 1));
     online.observe(&event(1, 1, Phase::Info(Reason::new("timeout")), 1));

@@ -19,11 +19,11 @@ const BUDGET: Budget = Budget {
     memory: 1 << 30,
 };
 
-fn folder() -> Option<PathBuf> {
+fn data_dir() -> Option<PathBuf> {
     let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data");
-    let folder = std::env::var_os("SHAKEDOWN_SHARED_DATA").map_or(beside, PathBuf::from);
-    if folder.join("VERDICTS.tsv").is_file() {
-        return Some(folder);
+    let data_dir = std::env::var_os("SHAKEDOWN_SHARED_DATA").map_or(beside, PathBuf::from);
+    if data_dir.join("VERDICTS.tsv").is_file() {
+        return Some(data_dir);
     }
     tools::skip_unavailable(
         "the shared histories are missing: put them in ../shared/data, or set SHAKEDOWN_SHARED_DATA",
@@ -42,9 +42,9 @@ fn model(described: &str) -> &str {
 }
 
 #[test]
-fn verdicts_of_others_are_ours() {
-    let Some(folder) = folder() else { return };
-    let verdicts = fs::read_to_string(folder.join("VERDICTS.tsv")).unwrap();
+fn verdicts_match_those_of_other_checkers() {
+    let Some(data_dir) = data_dir() else { return };
+    let verdicts = fs::read_to_string(data_dir.join("VERDICTS.tsv")).unwrap();
     let mut agreed: BTreeMap<&str, u32> = BTreeMap::new();
     let mut wrong = Vec::new();
     let mut missing = BTreeSet::new();
@@ -57,7 +57,7 @@ fn verdicts_of_others_are_ours() {
             format: Some(format.parse().unwrap()),
             ..Options::default()
         };
-        let reading = formats::read_path(folder.join(file), options)
+        let reading = formats::read_path(data_dir.join(file), options)
             .unwrap_or_else(|error| panic!("{error}"));
         assert!(!reading.history.truncated, "{file}");
         let model = model(described);
@@ -71,15 +71,15 @@ fn verdicts_of_others_are_ours() {
         verdicts.remove("stats");
         let worst = verdicts.values().max_by_key(|verdict| verdict.valid);
         let verdict = worst.expect("every model has a checker");
-        let told = format!("{file} {} {}", verdict.valid, verdict.reason);
-        println!("{told} {:?}", started.elapsed());
+        let summary = format!("{file} {} {}", verdict.valid, verdict.reason);
+        println!("{summary} {:?}", started.elapsed());
         match expected {
             "valid" | "invalid" if verdict.valid.to_string() == expected => {
                 *agreed.entry(format).or_default() += 1;
             }
-            "valid" | "invalid" => wrong.push(told),
+            "valid" | "invalid" => wrong.push(summary),
             // The source gives no verdict.
-            _ => assert_ne!(verdict.valid, Validity::Unknown, "{told}"),
+            _ => assert_ne!(verdict.valid, Validity::Unknown, "{summary}"),
         }
     }
     for model in missing {
@@ -91,15 +91,15 @@ fn verdicts_of_others_are_ours() {
 
 /// The format must be detected from each file's name and first bytes.
 #[test]
-fn the_formats_of_others_are_recognized() {
-    let Some(folder) = folder() else { return };
-    let verdicts = fs::read_to_string(folder.join("VERDICTS.tsv")).unwrap();
+fn the_formats_of_other_tools_are_detected() {
+    let Some(data_dir) = data_dir() else { return };
+    let verdicts = fs::read_to_string(data_dir.join("VERDICTS.tsv")).unwrap();
     for line in verdicts.lines().skip(1) {
         let mut fields = line.split('\t');
         let (Some(file), Some(format)) = (fields.next(), fields.next()) else {
             panic!("{line}")
         };
-        let reading = formats::read_path(folder.join(file), Options::default())
+        let reading = formats::read_path(data_dir.join(file), Options::default())
             .unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(Ok(reading.format), format.parse(), "{file}");
     }
@@ -166,16 +166,16 @@ const SMALL: [(&str, &str, Validity); 24] = [
 ];
 
 #[test]
-fn small_histories_get_their_answers() {
-    let Some(folder) = folder().map(|folder| folder.join("found")) else {
+fn small_histories_get_their_expected_verdicts() {
+    let Some(data_dir) = data_dir().map(|data_dir| data_dir.join("found")) else {
         return;
     };
     for (file, model, expected) in SMALL {
-        if !folder.join(file).is_file() {
+        if !data_dir.join(file).is_file() {
             tools::skip_unavailable(&format!("the shared history found/{file} is missing"));
             continue;
         }
-        let reading = formats::read_path(folder.join(file), Options::default())
+        let reading = formats::read_path(data_dir.join(file), Options::default())
             .unwrap_or_else(|error| panic!("{error}"));
         let mut verdicts = check_all(&reading.history, &checkers_for(model).unwrap(), BUDGET);
         verdicts.remove("stats");
@@ -193,10 +193,10 @@ fn small_histories_get_their_answers() {
 /// Each row of `inputs/cases.tsv` has a file, the arguments of `shakedown check` and the exit code.
 #[test]
 fn inputs_that_were_misread_get_their_exit_codes() {
-    let Some(folder) = folder().map(|folder| folder.join("inputs")) else {
+    let Some(data_dir) = data_dir().map(|data_dir| data_dir.join("inputs")) else {
         return;
     };
-    let Ok(table) = fs::read_to_string(folder.join("cases.tsv")) else {
+    let Ok(table) = fs::read_to_string(data_dir.join("cases.tsv")) else {
         tools::skip_unavailable("the shared table inputs/cases.tsv is missing");
         return;
     };
@@ -206,7 +206,7 @@ fn inputs_that_were_misread_get_their_exit_codes() {
             panic!("{row}")
         };
         let model = arguments.strip_prefix("--model ").expect(row);
-        let bytes = fs::read(folder.join(file)).unwrap();
+        let bytes = fs::read(data_dir.join(file)).unwrap();
         let (code, message) =
             match formats::read_for_model(&bytes[..], file, Options::default(), Some(model)) {
                 Ok(reading) => {

@@ -16,7 +16,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let (options, budget) = (Options::default(), Budget::default());
     let (verdicts, truncated) = match check_sessions(file.as_ref(), options, model, budget) {
-        Some(judged) => (judged.verdicts, judged.truncated),
+        Some(checked) => (checked.verdicts, checked.truncated),
         None => {
             let input = BufReader::with_capacity(64 << 10, File::open(file)?);
             let history = read_for_model(input, file, options, Some(model))?.history;

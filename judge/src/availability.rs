@@ -60,7 +60,7 @@ impl Availability {
             .collect();
         let longest = outages.iter().max_by_key(|outage| outage.length());
         let verdict = match long.iter().max_by_key(|outage| outage.length()) {
-            Some(outage) => Verdict::invalid(self.sentence(outage, faults, long.len())).with(
+            Some(outage) => Verdict::invalid(self.describe(outage, faults, long.len())).with(
                 "outages",
                 long.iter()
                     .map(|outage| {
@@ -69,7 +69,7 @@ impl Availability {
                     .collect::<Vec<_>>(),
             ),
             None if attempts.is_empty() => Verdict::unknown("nobody asked for anything"),
-            None => match never_back(attempts, faults) {
+            None => match never_recovered(attempts, faults) {
                 Some(reason) => Verdict::unknown(reason),
                 None => Verdict::valid(),
             },
@@ -94,18 +94,23 @@ impl Availability {
             .filter_map(|attempt| attempt.served)
             .collect();
         served.sort_unstable();
-        let excuses = self.excuses(faults);
+        let tolerated_intervals = self.tolerated_intervals(faults);
         let (mut outages, mut open) = (Vec::new(), None::<Outage>);
-        let (mut successes, mut excuse) = (served.into_iter().peekable(), 0);
+        let (mut successes, mut interval) = (served.into_iter().peekable(), 0);
         for at in begun {
             let mut success = false;
             while successes.next_if(|success| *success <= at).is_some() {
                 success = true;
             }
-            while excuses.get(excuse).is_some_and(|(_, to)| *to < at) {
-                excuse += 1;
+            while tolerated_intervals
+                .get(interval)
+                .is_some_and(|(_, to)| *to < at)
+            {
+                interval += 1;
             }
-            let excused = excuses.get(excuse).is_some_and(|(from, _)| *from <= at);
+            let excused = tolerated_intervals
+                .get(interval)
+                .is_some_and(|(from, _)| *from <= at);
             let silent = open.is_some_and(|outage| at - outage.to > nanos(self.silence));
             if success || excused || silent {
                 outages.extend(open.take());
@@ -125,7 +130,7 @@ impl Availability {
     }
 
     /// Returns the fault windows extended by the recovery allowance, with overlapping ones merged.
-    fn excuses(self, faults: &[FaultWindow]) -> Vec<(u64, u64)> {
+    fn tolerated_intervals(self, faults: &[FaultWindow]) -> Vec<(u64, u64)> {
         let mut spans: Vec<(u64, u64)> = faults
             .iter()
             .map(|fault| {
@@ -144,7 +149,7 @@ impl Availability {
         joined
     }
 
-    fn sentence(self, outage: &Outage, faults: &[FaultWindow], count: usize) -> String {
+    fn describe(self, outage: &Outage, faults: &[FaultWindow], count: usize) -> String {
         let healed = faults.iter().filter_map(|fault| fault.to);
         let since = match healed.filter(|to| *to <= outage.from).max() {
             Some(healed) => format!(
@@ -173,7 +178,7 @@ impl Outage {
 }
 
 /// Describes a run in which there were attempts after the last fault was healed, but none succeeded.
-fn never_back(attempts: &[Attempt], faults: &[FaultWindow]) -> Option<String> {
+fn never_recovered(attempts: &[Attempt], faults: &[FaultWindow]) -> Option<String> {
     let healed = faults.iter().map(|fault| fault.to).max()??;
     let after = || attempts.iter().filter(|attempt| attempt.begun > healed);
     let last = after().map(|attempt| attempt.begun).max()?;
@@ -231,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_without_a_fault_is_a_violation_from_its_limit_on() {
+    fn an_outage_without_a_fault_is_a_violation_above_the_threshold() {
         let short = judge(&attempts(60, between(10, 14)), &[]);
         assert_eq!(short.valid, Validity::Valid, "{}", short.reason);
         assert_eq!(short.details["longest_outage_ms"], json!(4_000.0));
@@ -243,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_excuses_an_outage_until_its_recovery_is_due() {
+    fn a_fault_excuses_an_outage_until_its_recovery_deadline() {
         let fault = [fault(10, Some(15))];
         let in_time = judge(&attempts(60, between(10, 30)), &fault);
         assert_eq!(in_time.valid, Validity::Valid, "{}", in_time.reason);
@@ -263,14 +268,14 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_faults_excuse_as_one() {
+    fn overlapping_fault_windows_are_merged() {
         let faults = [fault(10, Some(15)), fault(20, Some(40))];
         let verdict = judge(&attempts(60, between(10, 50)), &faults);
         assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.reason);
     }
 
     #[test]
-    fn a_harness_that_stood_still_proves_nothing() {
+    fn a_stalled_harness_is_not_an_outage() {
         let mut tried = attempts(60, between(10, 12));
         tried.extend(
             attempts(90, between(0, 90))

@@ -23,7 +23,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of wrong reads to list in the details.
-const LISTED: usize = 20;
+const MAX_LISTED_READS: usize = 20;
 
 const NEVER_READ: &str = "no single read covered all accounts";
 
@@ -51,8 +51,8 @@ struct Total<'a> {
 
 /// Statistics about the reads.
 #[derive(Default)]
-struct Figures {
-    judged: u64,
+struct ReadStats {
+    checked: u64,
     partial: u64,
     before_opening: u64,
     lowest: Option<i128>,
@@ -83,14 +83,14 @@ impl Bank {
     }
 
     /// Returns the worst verdict of all banks. Banks that were never read are ignored, unless no bank was read.
-    fn judge_all(
+    fn check_banks(
         self,
         operations: &[Operation<'_>],
         meter: &mut Meter,
     ) -> Result<Verdict, Exhausted> {
         let bank = |operation: &Operation<'_>| MultiRegister::partition(operation.op());
         if operations.iter().all(|operation| bank(operation).is_none()) {
-            return self.judge(operations, meter);
+            return self.check_bank(operations, meter);
         }
         let mut banks: BTreeMap<Option<Key>, Vec<Operation<'_>>> = BTreeMap::new();
         for operation in operations {
@@ -100,7 +100,7 @@ impl Bank {
         banks.retain(|_, operations| operations.iter().any(|one| !observed(one).is_empty()));
         let mut worst: Option<Verdict> = None;
         for (key, operations) in banks {
-            let mut verdict = self.judge(&operations, meter)?;
+            let mut verdict = self.check_bank(&operations, meter)?;
             if worst
                 .as_ref()
                 .is_none_or(|worst| verdict.valid > worst.valid)
@@ -116,7 +116,11 @@ impl Bank {
             .with("banks", count))
     }
 
-    fn judge(self, operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+    fn check_bank(
+        self,
+        operations: &[Operation<'_>],
+        meter: &mut Meter,
+    ) -> Result<Verdict, Exhausted> {
         let snapshots = snapshots(operations);
         let accounts = accounts(&snapshots);
         let parties: FxHashSet<&Key> = operations
@@ -133,7 +137,7 @@ impl Bank {
             ("wrong_total", "reads with a wrong total"),
             ("overdrawn", "reads with a negative balance"),
         ]);
-        let mut figures = Figures::default();
+        let mut stats = ReadStats::default();
         let mut total = self.total.map(|amount| Total {
             amount: i128::from(amount),
             by: None,
@@ -153,11 +157,11 @@ impl Bank {
             } = snapshot;
             open |= first_transfer.is_some_and(|at| at < operation.invoked_at);
             if !open && balances.iter().all(|(_, balance)| **balance == Value::Nil) {
-                figures.before_opening += 1;
+                stats.before_opening += 1;
                 continue;
             }
             open = true;
-            figures.judged += 1;
+            stats.checked += 1;
             if let Some((key, _)) = balances
                 .iter()
                 .find(|(key, _)| !accounts.contains(key) && !parties.contains(key))
@@ -203,7 +207,7 @@ impl Bank {
             }
             let known = balances.iter().filter(|(key, _)| accounts.contains(key));
             if known.count() < accounts.len() {
-                figures.partial += 1;
+                stats.partial += 1;
                 continue;
             }
             let sum: i128 = balances.iter().filter_map(number).sum();
@@ -212,7 +216,7 @@ impl Bank {
                 by: Some(operation),
                 shown: None,
             });
-            figures.saw(sum, operation, *total);
+            stats.record(sum, operation, *total);
             if sum == total.amount {
                 total.shown = Some(operation);
             } else {
@@ -221,11 +225,11 @@ impl Bank {
                 });
             }
         }
-        let unjudged = figures.judged == figures.partial;
-        let doubt = fraction.or_else(|| unjudged.then(|| NEVER_READ.to_owned()));
+        let no_complete_read = stats.checked == stats.partial;
+        let doubt = fraction.or_else(|| no_complete_read.then(|| NEVER_READ.to_owned()));
         let verdict = findings.verdict(|| doubt.map_or_else(Verdict::valid, Verdict::unknown));
-        Ok(figures
-            .tell(verdict)
+        Ok(stats
+            .add_details(verdict)
             .with("accounts", accounts.len())
             .with("total", total.map(|total| clamp(total.amount))))
     }
@@ -252,18 +256,18 @@ impl Checker for Bank {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            self.judge_all(operations, meter)
+            self.check_banks(operations, meter)
         })
     }
 }
 
-impl Figures {
-    fn saw(&mut self, sum: i128, operation: &Operation<'_>, total: Total<'_>) {
+impl ReadStats {
+    fn record(&mut self, sum: i128, operation: &Operation<'_>, total: Total<'_>) {
         self.lowest = Some(self.lowest.map_or(sum, |lowest| lowest.min(sum)));
         self.highest = Some(self.highest.map_or(sum, |highest| highest.max(sum)));
         let deviation = sum.abs_diff(total.amount);
         self.largest_deviation = self.largest_deviation.max(deviation);
-        if deviation > 0 && self.wrong_reads.len() < LISTED {
+        if deviation > 0 && self.wrong_reads.len() < MAX_LISTED_READS {
             self.wrong_reads.push(json!({
                 "index": operation.invocation.index,
                 "time_ms": ms(operation.invocation.time),
@@ -272,9 +276,9 @@ impl Figures {
         }
     }
 
-    fn tell(self, verdict: Verdict) -> Verdict {
+    fn add_details(self, verdict: Verdict) -> Verdict {
         let verdict = verdict
-            .with("reads", self.judged)
+            .with("reads", self.checked)
             .with("partial_reads", self.partial)
             .with("reads_before_opening", self.before_opening)
             .with("lowest_total", self.lowest.map(clamp))
@@ -299,13 +303,13 @@ fn wrong_total<'a>(operation: &'a Operation<'a>, sum: i128, total: Total<'a>) ->
         ("less", amount - sum)
     };
     let witness = total.by.or(total.shown);
-    let whose = match (total.by, witness) {
+    let expected = match (total.by, witness) {
         (Some(first), _) => format!("the {amount} that {} read", who(first)),
         (None, Some(shown)) => format!("the expected {amount}, which {} had read", who(shown)),
         (None, None) => format!("the expected {amount}"),
     };
     let text = format!(
-        "wrong total: {} read a total of {sum}, {by} {more} than {whose}",
+        "wrong total: {} read a total of {sum}, {by} {more} than {expected}",
         who(operation)
     );
     Case::new(text, witness.into_iter().chain([operation]))

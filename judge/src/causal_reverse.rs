@@ -36,13 +36,13 @@ struct Written<'a> {
 
 #[derive(Default)]
 struct Writes<'a> {
-    of: HashMap<Cell<'a>, Written<'a>>,
+    by_item: HashMap<Cell<'a>, Written<'a>>,
     /// The acknowledged elements of each set, in acknowledgement order.
     acknowledged: HashMap<&'a Key, Vec<(usize, i64)>>,
     /// Elements that were both added and removed. They are not checked.
     removed: HashSet<Cell<'a>>,
     /// The first write to a register that had already been written.
-    again: Option<(&'a Key, &'a Operation<'a>)>,
+    first_rewrite: Option<(&'a Key, &'a Operation<'a>)>,
 }
 
 impl Checker for CausalReverse {
@@ -56,13 +56,13 @@ impl Checker for CausalReverse {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, judge)
+        examine(history, budget, check_reads)
     }
 }
 
-fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
-    let writes = Writes::of(operations);
-    if let Some((key, operation)) = writes.again {
+fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+    let writes = Writes::new(operations);
+    if let Some((key, operation)) = writes.first_rewrite {
         return Ok(Verdict::unknown(format!(
             "key {key} is written more than once, the second time by {}; this model requires each key to be written only once",
             who(operation)
@@ -78,8 +78,8 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         let (seen, unseen) = match (read.op(), read.ret()) {
             (Op::List { key }, Some(Ret::List(items))) => {
                 meter.work(items.len())?;
-                let (seen, unseen, stranger) = writes.split_set(key, items);
-                if let Some(item) = stranger {
+                let (seen, unseen, unexpected) = writes.split_set(key, items);
+                if let Some(item) = unexpected {
                     findings.add("unexpected", || {
                         Case::new(
                             format!(
@@ -99,7 +99,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
                 meter.work(observed.len())?;
                 for &(key, value) in observed.iter().filter(|(_, value)| **value != Value::Nil) {
                     let writer = writes
-                        .of
+                        .by_item
                         .get(&Cell::Register(key))
                         .map(|written| written.by);
                     check_written(read, (key, value), writer, &mut findings);
@@ -135,14 +135,16 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         0 => Verdict::unknown("no read could have observed two writes"),
         _ => Verdict::valid(),
     });
-    Ok(verdict.with("reads", reads).with("writes", writes.of.len()))
+    Ok(verdict
+        .with("reads", reads)
+        .with("writes", writes.by_item.len()))
 }
 
 /// An item and an operation that wrote it.
-type By<'a> = Option<(Cell<'a>, &'a Operation<'a>)>;
+type ItemWriter<'a> = Option<(Cell<'a>, &'a Operation<'a>)>;
 
 impl<'a> Writes<'a> {
-    fn of(operations: &'a [Operation<'a>]) -> Self {
+    fn new(operations: &'a [Operation<'a>]) -> Self {
         let mut writes = Self::default();
         let mut removed: HashSet<Cell<'_>> = HashSet::new();
         for operation in operations.iter().filter(|o| o.failure().is_none()) {
@@ -155,18 +157,18 @@ impl<'a> Writes<'a> {
                     for (key, _) in written(op) {
                         let item = Cell::Register(key);
                         // A transaction may write a register twice; only its last write is visible.
-                        let other = writes.of.get(&item);
+                        let other = writes.by_item.get(&item);
                         if other.is_some_and(|other| !std::ptr::eq(other.by, operation)) {
-                            writes.again = writes.again.or(Some((key, operation)));
+                            writes.first_rewrite = writes.first_rewrite.or(Some((key, operation)));
                         }
                         writes.add(item, operation);
                     }
                 }
             }
         }
-        removed.retain(|item| writes.of.remove(item).is_some());
+        removed.retain(|item| writes.by_item.remove(item).is_some());
         writes.removed = removed;
-        for (item, written) in &writes.of {
+        for (item, written) in &writes.by_item {
             let Cell::Element(key, value) = item else {
                 continue;
             };
@@ -185,7 +187,7 @@ impl<'a> Writes<'a> {
     }
 
     fn add(&mut self, item: Cell<'a>, operation: &'a Operation<'a>) {
-        let written = self.of.entry(item).or_insert(Written {
+        let written = self.by_item.entry(item).or_insert(Written {
             by: operation,
             acknowledged: None,
         });
@@ -197,8 +199,12 @@ impl<'a> Writes<'a> {
 
     /// Returns the last-invoked element that the read saw, the first-acknowledged one that it missed, and one that was
     /// never added.
-    fn split_set(&self, key: &'a Key, items: &[i64]) -> (By<'a>, By<'a>, Option<Cell<'a>>) {
-        let mut stranger = None;
+    fn split_set(
+        &self,
+        key: &'a Key,
+        items: &[i64],
+    ) -> (ItemWriter<'a>, ItemWriter<'a>, Option<Cell<'a>>) {
+        let mut unexpected = None;
         let seen: HashSet<i64> = items.iter().copied().collect();
         let last = items
             .iter()
@@ -206,7 +212,7 @@ impl<'a> Writes<'a> {
                 let item = Cell::Element(key, *value);
                 let writer = self.writer(item);
                 if writer.is_none() && !self.removed.contains(&item) {
-                    stranger.get_or_insert(item);
+                    unexpected.get_or_insert(item);
                 }
                 writer
             })
@@ -220,16 +226,19 @@ impl<'a> Writes<'a> {
             .map(|(_, value)| *value)
             .find(|value| !seen.contains(value))
             .and_then(|value| self.acknowledger(Cell::Element(key, value)));
-        (last, missed, stranger)
+        (last, missed, unexpected)
     }
 
     /// Like [`split_set`](Self::split_set), for a read of registers.
-    fn split_registers(&self, observed: &[(&'a Key, &'a Value)]) -> (By<'a>, By<'a>) {
+    fn split_registers(
+        &self,
+        observed: &[(&'a Key, &'a Value)],
+    ) -> (ItemWriter<'a>, ItemWriter<'a>) {
         let items = |nil: bool| {
-            let of = observed
+            let matching = observed
                 .iter()
                 .filter(move |(_, value)| (**value == Value::Nil) == nil);
-            of.map(|(key, _)| Cell::Register(key))
+            matching.map(|(key, _)| Cell::Register(key))
         };
         let last = items(false)
             .filter_map(|item| self.writer(item))
@@ -240,12 +249,12 @@ impl<'a> Writes<'a> {
         (last, missed)
     }
 
-    fn writer(&self, item: Cell<'a>) -> By<'a> {
-        Some((item, self.of.get(&item)?.by))
+    fn writer(&self, item: Cell<'a>) -> ItemWriter<'a> {
+        Some((item, self.by_item.get(&item)?.by))
     }
 
-    fn acknowledger(&self, item: Cell<'a>) -> By<'a> {
-        Some((item, self.of.get(&item)?.acknowledged?))
+    fn acknowledger(&self, item: Cell<'a>) -> ItemWriter<'a> {
+        Some((item, self.by_item.get(&item)?.acknowledged?))
     }
 }
 

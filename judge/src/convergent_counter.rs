@@ -138,7 +138,7 @@ impl Counter<'_> {
     ) -> Result<u64, Exhausted> {
         let acknowledged = self.adds.iter().filter(|(_, add)| add.is_ok());
         let total: i128 = acknowledged.clone().map(|(amount, _)| amount).sum();
-        let quiet_from = acknowledged.filter_map(|(_, add)| add.completed_at).max();
+        let last_acknowledgement = acknowledged.filter_map(|(_, add)| add.completed_at).max();
         let mut adds = self.adds.iter().peekable();
         let (mut min, mut max, mut unknown_adds, mut final_reads) = (0, 0, 0, 0);
         let mut unknown_sums = Sums::new();
@@ -153,7 +153,7 @@ impl Counter<'_> {
                     unknown_sums.pending.push(*amount);
                 }
             }
-            let is_final = quiet_from < Some(read.invoked_at)
+            let is_final = last_acknowledgement < Some(read.invoked_at)
                 && marked.map_or_else(
                     || self.last[&read.invocation.process] == read.invoked_at,
                     |marked| marked.contains(&read.invocation.index),

@@ -60,11 +60,11 @@ impl Checker for CounterBounds {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, judge)
+        examine(history, budget, check_bounds)
     }
 }
 
-fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let counters: HashSet<&Key> = counters(operations);
     let mut findings = Findings::of(&[
         ("out_of_bounds", "reads out of bounds"),

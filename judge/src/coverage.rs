@@ -21,14 +21,14 @@ impl<'h> Unchecked<'h> {
     /// Returns the unchecked operations, if there are any. Failed operations and reads without a result need no
     /// checker.
     pub fn find(history: &'h History, checkers: &[Box<dyn Checker>]) -> Option<Self> {
-        let passed_over: Vec<_> = checkers
+        let ignored_keys: Vec<_> = checkers
             .iter()
             .map(|one| one.passes_over(history))
             .collect();
-        let looked_at = |op: &Op, ret| {
+        let is_covered_op = |op: &Op, ret| {
             checkers
                 .iter()
-                .zip(&passed_over)
+                .zip(&ignored_keys)
                 .rev()
                 .any(|(checker, keys)| {
                     checker.looks_at(op, ret)
@@ -37,8 +37,8 @@ impl<'h> Unchecked<'h> {
         };
         // Fast path: usually every operation is covered, and verifying that needs no pairing of events.
         let is_covered = history.events.iter().all(|event| match &event.phase {
-            Phase::Ok(ret) => looked_at(&event.op, Some(ret)),
-            Phase::Invoke => looked_at(&event.op, None),
+            Phase::Ok(ret) => is_covered_op(&event.op, Some(ret)),
+            Phase::Invoke => is_covered_op(&event.op, None),
             _ => true,
         });
         if is_covered {
@@ -48,7 +48,7 @@ impl<'h> Unchecked<'h> {
         let is_unchecked = |at: &usize| {
             let operation = &operations[*at];
             (operation.is_ok() || (operation.is_unknown() && !operation.op().is_read_only()))
-                && !looked_at(operation.op(), operation.ret())
+                && !is_covered_op(operation.op(), operation.ret())
         };
         let unchecked: Vec<usize> = (0..operations.len()).filter(is_unchecked).collect();
         (!unchecked.is_empty()).then(|| Self {

@@ -33,7 +33,7 @@ pub fn judge(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
         .partition(|exit| exit.with_host);
     crashes.sort_by_key(|exit| exit.time);
     let verdict = match crashes.first() {
-        Some(first) => Verdict::invalid(sentence(first, faults, crashes.len())).with(
+        Some(first) => Verdict::invalid(describe(first, faults, crashes.len())).with(
             "crashes",
             crashes
                 .iter()
@@ -54,15 +54,15 @@ pub fn judge(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
         .with("unexpected_exits", crashes.len())
 }
 
-fn sentence(first: &Exit, faults: &[FaultWindow], count: usize) -> String {
+fn describe(first: &Exit, faults: &[FaultWindow], count: usize) -> String {
     let mut text = format!(
         "server crash: {} exited unexpectedly (detected at {:.1} s): {}",
         first.node,
         ms(first.time) / 1e3,
         first.cause
     );
-    let meanwhile = faults.iter().find(|fault| fault.covers(first.time));
-    if let Some(fault) = meanwhile {
+    let active_fault = faults.iter().find(|fault| fault.covers(first.time));
+    if let Some(fault) = active_fault {
         text += &format!(" (during {} of {})", fault.kind, fault.targets.join(", "));
     }
     if count > 1 {
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_server_is_excused_while_the_kill_lasts_and_nobody_else_is() {
+    fn only_a_killed_server_may_exit_and_only_during_the_fault() {
         let kill = [window("kill", "n1")];
         assert_eq!(judge(&[exit("n1", 15)], &kill, 3).valid, Validity::Valid);
         for other in [exit("n2", 15), exit("n1", 21), exit("n1", 9)] {
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ended_with_its_machine_is_not_held_against_the_server() {
+    fn a_lost_host_is_not_a_server_crash() {
         let lost = Exit {
             with_host: true,
             ..exit("n3", 15)
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn without_servers_nothing_is_known() {
+    fn the_verdict_is_unknown_without_servers() {
         assert_eq!(judge(&[], &[], 3).valid, Validity::Valid);
         assert_eq!(judge(&[], &[], 0).valid, Validity::Unknown);
     }

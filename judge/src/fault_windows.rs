@@ -23,16 +23,19 @@ impl FaultWindow {
     /// A fault whose injection failed counts until its last step, because it may have partly taken effect. Records
     /// without an `intend` step, such as unexpected exits, are not faults.
     pub fn of(records: &[FaultRecord]) -> Vec<Self> {
-        let mut lives: BTreeMap<u32, Vec<&FaultRecord>> = BTreeMap::new();
+        let mut by_fault: BTreeMap<u32, Vec<&FaultRecord>> = BTreeMap::new();
         for record in records {
-            lives.entry(record.fault).or_default().push(record);
+            by_fault.entry(record.fault).or_default().push(record);
         }
-        let mut windows: Vec<Self> = lives.values().filter_map(|life| Self::life(life)).collect();
+        let mut windows: Vec<Self> = by_fault
+            .values()
+            .filter_map(|from_steps| Self::from_steps(from_steps))
+            .collect();
         windows.sort_by_key(|window| window.from);
         windows
     }
 
-    fn life(records: &[&FaultRecord]) -> Option<Self> {
+    fn from_steps(records: &[&FaultRecord]) -> Option<Self> {
         let begun = records.iter().find(|record| record.step == Step::Intend)?;
         // A failure after the fault took effect means that healing failed, so the fault stays active.
         let had_effect = records.iter().any(|record| record.step == Step::Effective);
@@ -88,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_lasts_from_the_intention_to_the_last_step() {
+    fn a_window_lasts_from_the_intend_record_to_the_last_step() {
         let records = [
             record(1, Step::Intend, 10, "kill", "n1"),
             record(1, Step::Effective, 11, "kill", "n1"),

@@ -30,9 +30,9 @@ pub(crate) struct Rows<T> {
 
 impl<T: Copy + Default> Rows<T> {
     /// Builds `count` rows from `(row, item)` pairs. Items keep their relative order within a row.
-    pub fn of(count: usize, things: impl Iterator<Item = (u32, T)> + Clone) -> Self {
+    pub fn of(count: usize, items: impl Iterator<Item = (u32, T)> + Clone) -> Self {
         let mut starts = vec![0u32; count + 1];
-        things
+        items
             .clone()
             .for_each(|(row, _)| starts[row as usize + 1] += 1);
         for row in 0..count {
@@ -40,9 +40,9 @@ impl<T: Copy + Default> Rows<T> {
         }
         let mut all = vec![T::default(); starts[count] as usize];
         // Each row's start serves as its write cursor, and ends up at the start of the next row ...
-        things.for_each(|(row, thing)| {
+        items.for_each(|(row, item)| {
             let next = &mut starts[row as usize];
-            all[*next as usize] = thing;
+            all[*next as usize] = item;
             *next += 1;
         });
         // ... so shift the starts by one to restore them.
@@ -56,12 +56,12 @@ impl<T: Copy + Default> Rows<T> {
         Self::with_capacity(0, 0)
     }
 
-    pub fn with_capacity(rows: usize, things: usize) -> Self {
+    pub fn with_capacity(rows: usize, items: usize) -> Self {
         let mut starts = Vec::with_capacity(rows + 1);
         starts.push(0);
         Self {
             starts,
-            all: Vec::with_capacity(things),
+            all: Vec::with_capacity(items),
         }
     }
 
@@ -71,13 +71,13 @@ impl<T: Copy + Default> Rows<T> {
     }
 
     #[inline]
-    pub fn push_row(&mut self, things: &[T]) {
-        self.all.extend_from_slice(things);
+    pub fn push_row(&mut self, items: &[T]) {
+        self.all.extend_from_slice(items);
         self.end_row();
     }
 
-    pub fn push(&mut self, thing: T) {
-        self.all.push(thing);
+    pub fn push(&mut self, item: T) {
+        self.all.push(item);
     }
 
     pub fn end_row(&mut self) {
@@ -107,8 +107,8 @@ impl<T: Copy + Default> Rows<T> {
         &self.all
     }
 
-    pub fn set(&mut self, place: usize, thing: T) {
-        self.all[place] = thing;
+    pub fn set(&mut self, index: usize, item: T) {
+        self.all[index] = item;
     }
 
     pub fn count(&self) -> usize {
@@ -143,20 +143,20 @@ pub(crate) fn in_order(
         let edges = graph.edges_of(node);
         edges.filter_map(move |edge| graph.follow(node, edge))
     };
-    let mut awaited = vec![0u32; nodes as usize];
+    let mut in_degree = vec![0u32; nodes as usize];
     for to in (0..nodes).flat_map(next) {
-        awaited[to as usize] += 1;
+        in_degree[to as usize] += 1;
     }
     let mut order: Vec<u32> = Vec::with_capacity(nodes as usize);
-    order.extend((0..nodes).filter(|node| awaited[*node as usize] == 0));
+    order.extend((0..nodes).filter(|node| in_degree[*node as usize] == 0));
     let mut done = 0;
     while let Some(node) = order.get(done).copied() {
         done += 1;
         meter.work(1)?;
         for to in next(node) {
             pass(node, to, meter)?;
-            awaited[to as usize] -= 1;
-            if awaited[to as usize] == 0 {
+            in_degree[to as usize] -= 1;
+            if in_degree[to as usize] == 0 {
                 order.push(to);
             }
         }
@@ -358,9 +358,9 @@ impl Paths {
 }
 
 /// Maximum number of start nodes from which to search for a short cycle.
-const TRIED_MAX: usize = 32;
+const MAX_START_NODES: usize = 32;
 /// No further search is started after this many edges have been followed.
-const FOLLOWED_MAX: usize = 500_000;
+const MAX_FOLLOWED_EDGES: usize = 500_000;
 
 /// Returns the shortest cycle through a sample of the nodes, or `None` if the graph is acyclic. The graph must have no
 /// self-loops.
@@ -373,12 +373,15 @@ pub(crate) fn short_circle(
         let mut paths = Paths::new(graph.nodes(), meter)?;
         let mut shortest: Option<Path> = None;
         let nodes = 0..graph.nodes() as u32;
-        for node in nodes.filter(|node| parts.is_cyclic(*node)).take(TRIED_MAX) {
+        for node in nodes
+            .filter(|node| parts.is_cyclic(*node))
+            .take(MAX_START_NODES)
+        {
             let within = |other| parts.together(node, other);
             let circle = paths.shortest(graph, node, node, within, meter)?;
             keep_shorter(&mut shortest, circle);
             if shortest.as_ref().is_some_and(|circle| circle.len() <= 2)
-                || paths.followed > FOLLOWED_MAX
+                || paths.followed > MAX_FOLLOWED_EDGES
             {
                 break;
             }

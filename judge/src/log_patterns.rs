@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
 /// Maximum number of bytes of a line to search.
-const LINE_BYTES_MAX: usize = 64 << 10;
+const MAX_LINE_BYTES: usize = 64 << 10;
 /// Maximum number of characters of a matching line to report.
-const SHOWN_CHARS: usize = 300;
+const MAX_SHOWN_CHARS: usize = 300;
 /// Maximum number of matching lines to report for each category.
-const SHOWN_LINES: usize = 10;
+const MAX_SHOWN_LINES: usize = 10;
 
 /// The built-in patterns, as pairs of a category and a substring.
 const STANDARD: &[(&str, &str)] = &[
@@ -67,7 +67,7 @@ pub struct LogSearch<'p> {
 #[derive(Clone, Debug)]
 struct Match {
     /// The category of the pattern.
-    what: String,
+    category: String,
     node: String,
     file: String,
     line: u64,
@@ -77,16 +77,17 @@ struct Match {
 impl LogPatterns {
     /// Returns the patterns for panics, failed assertions, memory errors and data races in Rust, Go, C, C++ and Java.
     pub fn standard() -> Self {
-        let of = |(what, text): &(&str, &str)| ((*what).to_owned(), (*text).to_owned());
+        let to_owned_pair =
+            |(category, text): &(&str, &str)| ((*category).to_owned(), (*text).to_owned());
         Self {
-            patterns: STANDARD.iter().map(of).collect(),
+            patterns: STANDARD.iter().map(to_owned_pair).collect(),
             harmless: Vec::new(),
         }
     }
 
-    /// Adds the pattern `text`. `what` is its one-word category.
-    pub fn with(mut self, what: &str, text: &str) -> Self {
-        self.patterns.push((what.to_owned(), text.to_owned()));
+    /// Adds the pattern `text`. `category` is its one-word category.
+    pub fn with(mut self, category: &str, text: &str) -> Self {
+        self.patterns.push((category.to_owned(), text.to_owned()));
         self
     }
 
@@ -109,7 +110,7 @@ impl LogPatterns {
     }
 
     fn find(&self, line: &str) -> Option<&str> {
-        let (what, _) = self
+        let (category, _) = self
             .patterns
             .iter()
             .find(|(_, text)| line.contains(text.as_str()))?;
@@ -117,7 +118,7 @@ impl LogPatterns {
             .harmless
             .iter()
             .any(|text| line.contains(text.as_str()));
-        (!harmless).then_some(what.as_str())
+        (!harmless).then_some(category.as_str())
     }
 }
 
@@ -140,23 +141,23 @@ impl LogSearch<'_> {
         let mut line = Vec::new();
         for number in 1.. {
             line.clear();
-            let mut part = (&mut log).take(LINE_BYTES_MAX as u64);
+            let mut part = (&mut log).take(MAX_LINE_BYTES as u64);
             if part.read_until(b'\n', &mut line)? == 0 {
                 break;
             }
-            if line.len() == LINE_BYTES_MAX && !line.ends_with(b"\n") {
+            if line.len() == MAX_LINE_BYTES && !line.ends_with(b"\n") {
                 skip_line(&mut log)?;
             }
             self.lines += 1;
             let text = String::from_utf8_lossy(&line);
-            if let Some(what) = self.patterns.find(&text) {
-                if is_excused(number, what, &text) {
+            if let Some(category) = self.patterns.find(&text) {
+                if is_excused(number, category, &text) {
                     self.excused += 1;
                     continue;
                 }
-                let text = text.trim_end().chars().take(SHOWN_CHARS).collect();
+                let text = text.trim_end().chars().take(MAX_SHOWN_CHARS).collect();
                 self.note(Match {
-                    what: what.to_owned(),
+                    category: category.to_owned(),
                     node: node.to_owned(),
                     file: file.to_owned(),
                     line: number,
@@ -168,11 +169,11 @@ impl LogSearch<'_> {
     }
 
     fn note(&mut self, found: Match) {
-        *self.counts.entry(found.what.clone()).or_default() += 1;
+        *self.counts.entry(found.category.clone()).or_default() += 1;
         self.first.get_or_insert_with(|| found.clone());
-        let of_its_kind = self.found.entry(found.what.clone()).or_default();
-        if of_its_kind.len() < SHOWN_LINES {
-            of_its_kind.push(found);
+        let matches_in_category = self.found.entry(found.category.clone()).or_default();
+        if matches_in_category.len() < MAX_SHOWN_LINES {
+            matches_in_category.push(found);
         }
     }
 
@@ -180,7 +181,7 @@ impl LogSearch<'_> {
     pub fn verdict(self) -> Verdict {
         let count: u64 = self.counts.values().sum();
         let verdict = match &self.first {
-            Some(found) => Verdict::invalid(found.sentence(count)),
+            Some(found) => Verdict::invalid(found.describe(count)),
             None if self.files == 0 => Verdict::unknown("no server log is available"),
             None => Verdict::valid(),
         };
@@ -188,7 +189,7 @@ impl LogSearch<'_> {
         let lines: BTreeMap<&str, Vec<_>> = self
             .found
             .iter()
-            .map(|(what, found)| (what.as_str(), found.iter().map(shown).collect()))
+            .map(|(category, found)| (category.as_str(), found.iter().map(shown).collect()))
             .collect();
         let verdict = verdict
             .with("files", self.files)
@@ -204,9 +205,9 @@ impl LogSearch<'_> {
 }
 
 impl Match {
-    fn sentence(&self, count: u64) -> String {
+    fn describe(&self, count: u64) -> String {
         let Self {
-            what,
+            category,
             node,
             file,
             line,
@@ -216,7 +217,7 @@ impl Match {
             1 => String::new(),
             n => format!(" ({n} such lines)"),
         };
-        let what = match what.as_str() {
+        let category = match category.as_str() {
             "assertion" => "failed assertion",
             "memory" => "memory error",
             "race" => "data race",
@@ -225,7 +226,7 @@ impl Match {
             other => other,
         };
         let text = text.trim();
-        format!("{node} logged a {what} ({file}:{line}): {text}{more}")
+        format!("{node} logged a {category} ({file}:{line}): {text}{more}")
     }
 }
 
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_told_with_its_place() {
+    fn a_panic_is_reported_with_its_location() {
         let log = b"starting\nthread 'main' panicked at src/log.rs:7:5:\nindex out of bounds\n";
         let verdict = search(&LogPatterns::standard(), log);
         assert_eq!(
@@ -268,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_languages_write_is_found_and_plain_lines_are_not() {
+    fn messages_from_other_languages_match_and_ordinary_lines_do_not() {
         let standard = LogPatterns::standard();
         for line in [
             "panic: runtime error: invalid memory address",
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn harmless_lines_are_left_alone_and_own_patterns_are_found() {
+    fn harmless_lines_are_ignored_and_custom_patterns_match() {
         let patterns = LogPatterns::standard()
             .with("corruption", "checksum mismatch")
             .except("panic: (test)");
@@ -308,8 +309,8 @@ mod tests {
     }
 
     #[test]
-    fn long_lines_and_bytes_that_are_no_text_do_no_harm() {
-        let mut log = vec![b'x'; 3 * LINE_BYTES_MAX];
+    fn long_lines_and_invalid_utf8_are_tolerated() {
+        let mut log = vec![b'x'; 3 * MAX_LINE_BYTES];
         log.extend(b"\n\xff\xfe\x00\npanicked at the end");
         let verdict = search(&LogPatterns::standard(), &log);
         assert!(verdict.reason.contains("log:3)"), "{}", verdict.reason);
@@ -317,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn without_logs_nothing_is_known() {
+    fn the_verdict_is_unknown_without_logs() {
         let patterns = LogPatterns::standard();
         assert_eq!(patterns.search().verdict().valid, Validity::Unknown);
         assert_eq!(search(&patterns, b"").valid, Validity::Valid);

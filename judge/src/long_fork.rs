@@ -45,11 +45,11 @@ impl Checker for LongFork {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, judge)
+        examine(history, budget, check_reads)
     }
 }
 
-fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let mut writers = Writers::new();
     for operation in operations.iter().filter(|o| o.failure().is_none()) {
         for (key, _) in written(operation.op()) {
@@ -96,14 +96,14 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
             }
         }
     }
-    if let Some(circle) = order.circle(meter)? {
-        let mut circle: Vec<ReadOrWrite<'_>> =
-            circle.iter().map(|node| items[*node as usize]).collect();
+    if let Some(cycle) = order.circle(meter)? {
+        let mut cycle: Vec<ReadOrWrite<'_>> =
+            cycle.iter().map(|node| items[*node as usize]).collect();
         // Start the cycle at the write that its first read saw.
-        if let Some(ReadOrWrite::Read(_)) = circle.first() {
-            circle.rotate_right(1);
+        if let Some(ReadOrWrite::Read(_)) = cycle.first() {
+            cycle.rotate_right(1);
         }
-        findings.add("forks", || told(&circle, &writers));
+        findings.add("forks", || describe_cycle(&cycle, &writers));
     }
     let verdict = findings.verdict(|| match reads {
         0 => Verdict::unknown("no operation read several registers at once"),
@@ -113,15 +113,15 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
 }
 
 /// Describes a cycle, in which each write is followed by a read that saw it, and each read by a write that it missed.
-fn told<'a>(circle: &[ReadOrWrite<'a>], writers: &Writers<'a>) -> Case {
+fn describe_cycle<'a>(cycle: &[ReadOrWrite<'a>], writers: &Writers<'a>) -> Case {
     let writer = |key| match writers.get(key) {
         Some(writer) => format!("written by {}", who(writer)),
         None => "never written".to_owned(),
     };
     let mut named = Vec::new();
     let mut texts = Vec::new();
-    for (at, item) in circle.iter().enumerate() {
-        let next = |steps: usize| circle[(at + steps) % circle.len()];
+    for (at, item) in cycle.iter().enumerate() {
+        let next = |steps: usize| cycle[(at + steps) % cycle.len()];
         if let (ReadOrWrite::Write(x), ReadOrWrite::Read(read), ReadOrWrite::Write(y)) =
             (*item, next(1), next(2))
         {

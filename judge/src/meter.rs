@@ -4,7 +4,7 @@ use crate::verdict::Budget;
 use std::time::{Duration, Instant};
 
 /// Units of work between two deadline checks. A unit takes well under a microsecond.
-const WORK_PER_LOOK: usize = 1 << 13;
+const WORK_PER_DEADLINE_CHECK: usize = 1 << 13;
 
 #[derive(Debug)]
 pub(crate) struct Meter {
@@ -12,7 +12,7 @@ pub(crate) struct Meter {
     deadline: Instant,
     memory: usize,
     memory_max: usize,
-    work_to_look: usize,
+    work_until_check: usize,
     stage: &'static str,
 }
 
@@ -25,7 +25,7 @@ pub(crate) enum Exhausted {
         stage: &'static str,
     },
     #[error(
-        "memory ran out: {stage} would take {needed_mib} MiB, but the limit is {allowed_mib} MiB"
+        "memory ran out: {stage} would take {needed_mib} MiB of memory, but the limit is {allowed_mib} MiB"
     )]
     Memory {
         needed_mib: usize,
@@ -42,7 +42,7 @@ impl Meter {
             deadline: budget.deadline(started),
             memory: 0,
             memory_max: budget.memory,
-            work_to_look: WORK_PER_LOOK,
+            work_until_check: WORK_PER_DEADLINE_CHECK,
             stage: "starting",
         }
     }
@@ -50,21 +50,21 @@ impl Meter {
     /// Sets the current stage, which is reported if the budget runs out, and checks the deadline.
     pub fn stage(&mut self, stage: &'static str) -> Result<(), Exhausted> {
         self.stage = stage;
-        self.look()
+        self.check_deadline()
     }
 
     /// Accounts for `units` of work, and periodically checks the deadline.
     #[inline]
     pub fn work(&mut self, units: usize) -> Result<(), Exhausted> {
-        if units < self.work_to_look {
-            self.work_to_look -= units;
+        if units < self.work_until_check {
+            self.work_until_check -= units;
             return Ok(());
         }
-        self.work_to_look = WORK_PER_LOOK;
-        self.look()
+        self.work_until_check = WORK_PER_DEADLINE_CHECK;
+        self.check_deadline()
     }
 
-    fn look(&self) -> Result<(), Exhausted> {
+    fn check_deadline(&self) -> Result<(), Exhausted> {
         if Instant::now() < self.deadline {
             return Ok(());
         }
@@ -93,9 +93,9 @@ impl Meter {
     }
 
     /// Runs `f`, then releases all memory that it reserved.
-    pub fn lend<R>(&mut self, borrower: impl FnOnce(&mut Self) -> R) -> R {
+    pub fn lend<R>(&mut self, f: impl FnOnce(&mut Self) -> R) -> R {
         let before = self.memory;
-        let result = borrower(self);
+        let result = f(self);
         self.memory = before;
         result
     }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_exceeds_the_budget_is_refused_with_the_stage() {
+    fn exceeding_the_budget_reports_the_stage() {
         let mut meter = Meter::new(Budget {
             time: Duration::ZERO,
             memory: 1 << 20,
@@ -125,7 +125,7 @@ mod tests {
         assert!(meter.stage("looking for cycles").is_err());
         assert_eq!(
             meter.room::<u64>(1 << 18).unwrap_err().to_string(),
-            "memory ran out: looking for cycles would take 2 MiB, but the limit is 1 MiB"
+            "memory ran out: looking for cycles would take 2 MiB of memory, but the limit is 1 MiB"
         );
         let error = (0..).find_map(|_| meter.work(1).err()).unwrap();
         assert_eq!(

@@ -168,7 +168,7 @@ fn unknown(name: &str) -> String {
 }
 
 impl UnknownModel {
-    fn of(name: &str) -> Self {
+    fn new(name: &str) -> Self {
         let base = name.split(['=', ':']).next().unwrap_or_default().trim();
         match MODELS.iter().find(|(known, _)| *known == base) {
             Some((base, help)) => UnknownModel::Argument {
@@ -200,7 +200,7 @@ pub fn checkers_for(model: &str) -> Result<Vec<Box<dyn Checker>>, UnknownModel> 
             .or_else(|| without_search(base, argument))
             .or_else(|| weak::by_name(name))
             .or_else(|| Some(Box::new(Transactional::by_name(name)?)));
-        checkers.push(found.ok_or_else(|| UnknownModel::of(name))?);
+        checkers.push(found.ok_or_else(|| UnknownModel::new(name))?);
     }
     Ok(checkers)
 }

@@ -26,7 +26,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// Maximum number of elements of each kind to list in the details.
-const LISTED: usize = 20;
+const MAX_LISTED_ELEMENTS: usize = 20;
 
 /// Checks `add` and `list` operations. Apart from sorting, it is linear in the number of elements read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +48,7 @@ struct Set<'a> {
 #[derive(Default)]
 struct Elements<'a> {
     all: Vec<Element<'a>>,
-    places: FxHashMap<i64, u32>,
+    indices: FxHashMap<i64, u32>,
 }
 
 /// An operation with a position in the history.
@@ -92,7 +92,7 @@ impl SetFull {
         Self { linearizable: true }
     }
 
-    fn judge<'a>(
+    fn check_sets<'a>(
         self,
         operations: &'a [Operation<'a>],
         meter: &mut Meter,
@@ -115,7 +115,7 @@ impl SetFull {
             for element in &set.elements.all {
                 meter.work(1)?;
                 if !element.failed && !set.removed.contains(&element.value) {
-                    self.settle(key, element, &mut outcomes, &mut findings);
+                    self.classify(key, element, &mut outcomes, &mut findings);
                 }
             }
         }
@@ -126,12 +126,12 @@ impl SetFull {
             _ => Verdict::valid(),
         });
         Ok(outcomes
-            .tell(verdict)
+            .add_details(verdict)
             .with("sets", sets.len())
             .with("reads", reads))
     }
 
-    fn settle(
+    fn classify(
         self,
         key: &Key,
         element: &Element<'_>,
@@ -164,7 +164,7 @@ impl SetFull {
             findings.add("lost", || {
                 let text = format!(
                     "lost element {value} in set {key}: {}, then {}, and no later read returned it",
-                    element.knowledge(),
+                    element.describe_evidence(),
                     without()
                 );
                 Case::new(text, [element.add, witness, missed_by])
@@ -178,7 +178,7 @@ impl SetFull {
             findings.add_weighed("stale", (latency * 1e6) as u128, || {
                 let text = format!(
                     "stale read of element {value} in set {key}: {}, but {}",
-                    element.knowledge(),
+                    element.describe_evidence(),
                     without()
                 );
                 Case::new(text, [element.add, witness, missed_by])
@@ -199,14 +199,14 @@ impl Checker for SetFull {
     fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
         let operations = history.operations().unwrap_or_default().into_iter();
         operations
-            .filter(is_of_another)
+            .filter(proves_other_type)
             .filter_map(|one| one.op().key())
             .collect()
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            self.judge(operations, meter)
+            self.check_sets(operations, meter)
         })
     }
 }
@@ -218,7 +218,7 @@ impl<'a> Element<'a> {
         both.min_by_key(|(at, _)| *at)
     }
 
-    fn knowledge(&self) -> String {
+    fn describe_evidence(&self) -> String {
         match (self.known(), self.acknowledged) {
             (Some((known, _)), Some((at, add))) if known == at => {
                 format!("the add by {} was acknowledged", who(add))
@@ -236,9 +236,10 @@ impl Outcomes {
         self.visible_ms.push(latency_ms);
     }
 
-    fn tell(mut self, verdict: Verdict) -> Verdict {
-        let first =
-            |elements: &[i64]| -> Vec<i64> { elements.iter().take(LISTED).copied().collect() };
+    fn add_details(mut self, verdict: Verdict) -> Verdict {
+        let first = |elements: &[i64]| -> Vec<i64> {
+            elements.iter().take(MAX_LISTED_ELEMENTS).copied().collect()
+        };
         let mut verdict = verdict
             .with("attempted", self.attempted)
             .with("acknowledged", self.acknowledged)
@@ -266,7 +267,7 @@ impl Outcomes {
 
 /// Returns whether an operation proves that its key is not a set: counters are read as single values, and lists are
 /// appended to.
-fn is_of_another(operation: &Operation<'_>) -> bool {
+fn proves_other_type(operation: &Operation<'_>) -> bool {
     matches!(operation.op(), Op::Read { .. } if operation.is_ok())
         || matches!(operation.op(), Op::Append { .. } if operation.failure().is_none())
 }
@@ -284,7 +285,7 @@ fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Set<'a>> {
             Op::List { key } if operation.is_ok() => {
                 sets.entry(key).or_default().reads.push(operation);
             }
-            op if is_of_another(operation) => others.extend(op.key()),
+            op if proves_other_type(operation) => others.extend(op.key()),
             _ => {}
         }
     }
@@ -296,9 +297,9 @@ impl<'a> Set<'a> {
     fn add(&mut self, value: i64, operation: &'a Operation<'a>) {
         let failed = operation.failure().is_some();
         let acknowledged = operation.succeeded_at().map(|at| (at, operation));
-        match self.elements.place(value) {
-            Some(place) => {
-                let element = &mut self.elements.all[place];
+        match self.elements.index_of(value) {
+            Some(index) => {
+                let element = &mut self.elements.all[index];
                 // An add that may have taken effect replaces one that failed.
                 if element.failed && !failed {
                     element.add = operation;
@@ -323,12 +324,12 @@ impl<'a> Set<'a> {
 }
 
 impl<'a> Elements<'a> {
-    fn place(&self, value: i64) -> Option<usize> {
-        self.places.get(&value).map(|place| *place as usize)
+    fn index_of(&self, value: i64) -> Option<usize> {
+        self.indices.get(&value).map(|index| *index as usize)
     }
 
     fn push(&mut self, element: Element<'a>) {
-        self.places.insert(element.value, self.all.len() as u32);
+        self.indices.insert(element.value, self.all.len() as u32);
         self.all.push(element);
     }
 }
@@ -343,7 +344,7 @@ fn observe<'a>(
     let elements = &mut set.elements;
     // The number of the latest visited read that contains each element, including elements that were never added.
     let mut seen: Vec<usize> = vec![usize::MAX; elements.all.len()];
-    let mut strangers: HashMap<i64, usize> = HashMap::new();
+    let mut unexpected_seen: HashMap<i64, usize> = HashMap::new();
     // Elements whose last miss has not been found yet. Reads are visited from last to first, and an element stays only
     // while they contain it, so the total work is bounded by the total size of the reads.
     let mut wanted: Vec<u32> = (0..elements.all.len() as u32).collect();
@@ -353,14 +354,14 @@ fn observe<'a>(
         };
         meter.work(1 + items.len())?;
         for value in items {
-            let place = elements.place(*value);
-            let before = match place {
-                Some(place) => std::mem::replace(&mut seen[place], number),
-                None => strangers.insert(*value, number).unwrap_or(usize::MAX),
+            let index = elements.index_of(*value);
+            let before = match index {
+                Some(index) => std::mem::replace(&mut seen[index], number),
+                None => unexpected_seen.insert(*value, number).unwrap_or(usize::MAX),
             };
             if before == number {
                 findings.add("duplicated", || {
-                    let add = place.map(|place| elements.all[place].add);
+                    let add = index.map(|index| elements.all[index].add);
                     let added = add.map_or(String::new(), |add| format!(", added by {}", who(add)));
                     let text = format!(
                         "duplicate element: {} read {value} twice in set {key}{added}",
@@ -370,7 +371,7 @@ fn observe<'a>(
                 });
                 continue;
             }
-            match place.map(|place| &mut elements.all[place]) {
+            match index.map(|index| &mut elements.all[index]) {
                 Some(element) if !element.failed && element.add.invoked_at < ended => {
                     let at = Some((ended, *read));
                     if element.first_seen.is_none_or(|(first, _)| ended < first) {
@@ -380,14 +381,14 @@ fn observe<'a>(
                         element.last_seen = at;
                     }
                 }
-                stranger => findings.add("unexpected", || unexpected(key, *value, read, stranger)),
+                invalid => findings.add("unexpected", || unexpected(key, *value, read, invalid)),
             }
         }
         meter.work(wanted.len())?;
-        wanted.retain(|place| {
-            let present = seen[*place as usize] == number;
+        wanted.retain(|index| {
+            let present = seen[*index as usize] == number;
             if !present {
-                elements.all[*place as usize].last_missed = Some((read.invoked_at, *read));
+                elements.all[*index as usize].last_missed = Some((read.invoked_at, *read));
             }
             present
         });

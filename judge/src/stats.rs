@@ -9,9 +9,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 /// Maximum number of error reasons to list individually.
-const REASONS: usize = 10;
+const MAX_REASONS: usize = 10;
 /// Maximum number of characters of a reason.
-const REASON_CHARS: usize = 160;
+const MAX_REASON_CHARS: usize = 160;
 /// The reason reported for an operation that has no completion.
 const OPEN: &str = "not ended when the history ended";
 
@@ -77,8 +77,8 @@ pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Counts> {
     reasons.sort_by_key(|(reason, counts)| (Reverse(counts.fail + counts.info), *reason));
     let mut errors: BTreeMap<String, Counts> = BTreeMap::new();
     for (position, (reason, counts)) in reasons.into_iter().enumerate() {
-        let reason = if position < REASONS {
-            shakedown_text::shown::short(reason, REASON_CHARS)
+        let reason = if position < MAX_REASONS {
+            shakedown_text::shown::short(reason, MAX_REASON_CHARS)
         } else {
             "others".into()
         };
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn why_operations_did_not_end_well_is_counted_by_reason() {
+    fn unsuccessful_operations_are_counted_by_reason() {
         let fail = |reason: &str| Some(Phase::Fail(Reason::new(reason)));
         let info = |reason: &str| Some(Phase::Info(Reason::new(reason)));
         let ended = "client: the program ended before it answered";
@@ -188,9 +188,9 @@ mod tests {
         assert_eq!(errors["refused"], json!({"fail": 1, "info": 0}));
         assert_eq!(errors[OPEN], json!({"fail": 0, "info": 1}));
         // Rare reasons are grouped when there are too many.
-        ends.extend((0..REASONS).map(|number| fail(&format!("status {number}"))));
+        ends.extend((0..MAX_REASONS).map(|number| fail(&format!("status {number}"))));
         let errors = verdict(ends).details["errors"].clone();
-        assert_eq!(errors.as_object().unwrap().len(), REASONS + 1);
+        assert_eq!(errors.as_object().unwrap().len(), MAX_REASONS + 1);
         assert_eq!(errors["others"], json!({"fail": 3, "info": 0}));
         let all_well = verdict(vec![Some(Phase::Ok(Ret::Done))]);
         assert!(!all_well.details.contains_key("errors"));

@@ -30,11 +30,11 @@ pub const COUNTERS: Range<i64> = 48 * BLOCK..64 * BLOCK;
 pub const STREAMS: Range<i64> = 79 * BLOCK..80 * BLOCK;
 
 /// The blocks whose keys are used in multi-key operations: transactions, transfers and multi-key reads.
-const TOGETHER: [i64; 6] = [3, 66, 72, 73, 75, 77];
+const MULTI_KEY_BLOCKS: [i64; 6] = [3, 66, 72, 73, 75, 77];
 
 /// Returns whether this key is used in multi-key operations. A sharded store may have to keep such keys in one shard.
 pub fn is_used_with_others(key: &Key) -> bool {
-    matches!(key, Key::Int(number) if TOGETHER.contains(&number.div_euclid(BLOCK)))
+    matches!(key, Key::Int(number) if MULTI_KEY_BLOCKS.contains(&number.div_euclid(BLOCK)))
 }
 
 /// The type of a key's object, for operations that do not imply it.
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn queues_give_the_oldest_stacks_the_newest_and_both_nil_in_the_end() {
+    fn queues_are_fifo_stacks_are_lifo_and_both_return_nil_when_empty() {
         let mut store = Store::default();
         for value in [1, 2] {
             let (key, value) = (key(1), Value::Int(value));
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_has_one_holder_a_semaphore_some_and_only_they_release() {
+    fn locks_limit_their_holders_and_only_holders_can_release() {
         let acquire = |key: i64, owner: i64| Op::Acquire {
             key: Key::Int(key),
             owner: owner.into(),

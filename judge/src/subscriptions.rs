@@ -24,21 +24,21 @@ const KINDS: [(&str, &str); 6] = [
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Subscriptions;
 
-type Done<'h> = &'h Operation<'h>;
+type OpRef<'h> = &'h Operation<'h>;
 
 #[derive(Default)]
 struct Stream<'h> {
     /// The write that produces each event.
-    writes: BTreeMap<i64, Done<'h>>,
+    writes: BTreeMap<i64, OpRef<'h>>,
     /// The event at each position, and the first watch that returned it.
-    events: BTreeMap<i64, (i64, Done<'h>)>,
+    events: BTreeMap<i64, (i64, OpRef<'h>)>,
     /// The position of each event, and the first watch that returned it.
-    positions: BTreeMap<i64, (i64, Done<'h>)>,
+    positions: BTreeMap<i64, (i64, OpRef<'h>)>,
     /// Pairs of positions that a watch reported as consecutive, and that watch.
-    steps: BTreeMap<(i64, i64), Done<'h>>,
+    steps: BTreeMap<(i64, i64), OpRef<'h>>,
     compactions: usize,
     /// The reason why the stream cannot be checked.
-    unfit: Option<String>,
+    uncheckable: Option<String>,
 }
 
 impl Checker for Subscriptions {
@@ -54,49 +54,51 @@ impl Checker for Subscriptions {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        judge(history, budget, true)
+        check_streams(history, budget, true)
     }
 
     /// Shrinking calls this on subhistories, which may lack the write of an event.
     fn decide(&self, history: &History, budget: Budget) -> Validity {
-        judge(history, budget, false).valid
+        check_streams(history, budget, false).valid
     }
 }
 
-fn judge(history: &History, budget: Budget, is_whole: bool) -> Verdict {
+fn check_streams(history: &History, budget: Budget, is_whole: bool) -> Verdict {
     examine(history, budget, |operations, meter| {
         let mut findings = Findings::of(&KINDS);
         let mut streams: BTreeMap<&Key, Stream<'_>> = BTreeMap::new();
         // Process watches in completion order, so that the first to return an event is recorded.
         let mut by_end = Vec::from_iter(operations);
-        by_end.sort_by_key(|done| done.completed_at);
-        for done in by_end {
+        by_end.sort_by_key(|operation| operation.completed_at);
+        for operation in by_end {
             meter.work(1)?;
-            match (done.op(), done.ret()) {
+            match (operation.op(), operation.ret()) {
                 (Op::Publish { key, value }, _) => {
-                    streams.entry(key).or_default().write(*value, done)
+                    streams.entry(key).or_default().write(*value, operation)
                 }
                 (Op::Remove { key, value }, _) => streams
                     .entry(key)
                     .or_default()
-                    .write(value.wrapping_neg(), done),
-                (Op::Watch { key, after }, Some(Ret::Map(given))) => {
-                    streams
-                        .entry(key)
-                        .or_default()
-                        .deliver(*after, given, done, &mut findings);
+                    .write(value.wrapping_neg(), operation),
+                (Op::Watch { key, after }, Some(Ret::Map(delivered_events))) => {
+                    streams.entry(key).or_default().deliver(
+                        *after,
+                        delivered_events,
+                        operation,
+                        &mut findings,
+                    );
                 }
                 _ => {}
             }
         }
         let (mut events, mut compactions, mut pending) = (0, 0, 0);
         for stream in streams.values() {
-            if let Some(why) = &stream.unfit {
+            if let Some(why) = &stream.uncheckable {
                 return Ok(Verdict::unknown(why));
             }
             stream.skipped(&mut findings);
             stream.unexpected(is_whole, &mut findings);
-            pending += stream.against_real_time(&mut findings);
+            pending += stream.check_real_time_order(&mut findings);
             events += stream.events.len();
             compactions += stream.compactions;
         }
@@ -113,7 +115,7 @@ fn judge(history: &History, budget: Budget, is_whole: bool) -> Verdict {
     })
 }
 
-fn named(event: i64) -> String {
+fn describe_event(event: i64) -> String {
     if event < 0 {
         format!("the removal of {}", event.unsigned_abs())
     } else {
@@ -122,14 +124,14 @@ fn named(event: i64) -> String {
 }
 
 impl<'h> Stream<'h> {
-    fn write(&mut self, event: i64, write: Done<'h>) {
+    fn write(&mut self, event: i64, write: OpRef<'h>) {
         let known = self.writes.entry(event).or_insert(write);
         if known.failure().is_some() {
             *known = write;
         } else if known.invoked_at != write.invoked_at && write.failure().is_none() {
-            self.unfit = Some(format!(
+            self.uncheckable = Some(format!(
                 "{} was written twice: values must be unique",
-                named(event)
+                describe_event(event)
             ));
         }
     }
@@ -137,11 +139,11 @@ impl<'h> Stream<'h> {
     fn deliver(
         &mut self,
         mut last: i64,
-        given: &[(Key, Value)],
-        watch: Done<'h>,
+        delivered_events: &[(Key, Value)],
+        watch: OpRef<'h>,
         findings: &mut Findings,
     ) {
-        for pair in given {
+        for pair in delivered_events {
             let (at, event) = match *pair {
                 (Key::Int(at), Value::Int(event)) => (at, event),
                 (Key::Int(at), Value::Nil) => {
@@ -157,7 +159,13 @@ impl<'h> Stream<'h> {
                     return;
                 }
             };
-            let got = || format!("{} received {} at position {at}", who(watch), named(event));
+            let got = || {
+                format!(
+                    "{} received {} at position {at}",
+                    who(watch),
+                    describe_event(event)
+                )
+            };
             if at <= last {
                 findings.add("repeated", || {
                     Case::new(
@@ -177,7 +185,7 @@ impl<'h> Stream<'h> {
                             "watchers disagree: {}, where {} received {}",
                             got(),
                             who(first),
-                            named(other)
+                            describe_event(other)
                         ),
                         [first, watch],
                     )
@@ -208,7 +216,7 @@ impl<'h> Stream<'h> {
                     let text = format!(
                         "skipped event: {} went from position {from} to {to} without {}, which {} received at {at}",
                         who(watch),
-                        named(event),
+                        describe_event(event),
                         who(other)
                     );
                     Case::new(text, [other, watch])
@@ -233,7 +241,7 @@ impl<'h> Stream<'h> {
                     format!(
                         "unexpected event: {} received {}, {why}",
                         who(watch),
-                        named(*event)
+                        describe_event(*event)
                     ),
                     write.into_iter().chain([watch]),
                 )
@@ -243,20 +251,20 @@ impl<'h> Stream<'h> {
 
     /// Returns the ranges of positions that watchers covered, as a map from start to end.
     fn watched(&self) -> BTreeMap<i64, i64> {
-        let mut stretches: Vec<(i64, i64)> = Vec::new();
+        let mut ranges: Vec<(i64, i64)> = Vec::new();
         for &(from, to) in self.steps.keys() {
-            match stretches.last_mut() {
+            match ranges.last_mut() {
                 Some((_, end)) if from <= *end => *end = to.max(*end),
-                _ => stretches.push((from, to)),
+                _ => ranges.push((from, to)),
             }
         }
-        stretches.into_iter().collect()
+        ranges.into_iter().collect()
     }
 
     /// Checks real-time order. An event must follow all events that were acknowledged or delivered before its write
     /// began, and precede all whose writes began after it was acknowledged. Returns the number of acknowledged events
     /// that may still be delivered.
-    fn against_real_time(&self, findings: &mut Findings) -> usize {
+    fn check_real_time_order(&self, findings: &mut Findings) -> usize {
         // For each point in the history: the last event known by then, and the first event written from then on.
         let (mut latest, mut earliest) = (BTreeMap::new(), BTreeMap::new());
         let delivered = || {
@@ -289,7 +297,7 @@ impl<'h> Stream<'h> {
             if let Some(&(at, watch)) = self.positions.get(&event) {
                 if let Some((later, first, other)) = before.filter(|before| before.0 > at) {
                     findings.add("reordered", || {
-                        let text = format!("reordered event: {}, written by {}, is at position {at}, although the event at {later} was acknowledged or delivered before it was written", named(event), who(write));
+                        let text = format!("reordered event: {}, written by {}, is at position {at}, although the event at {later} was acknowledged or delivered before it was written", describe_event(event), who(write));
                         Case::new(text, [first, write, watch, other])
                     });
                 }
@@ -310,7 +318,7 @@ impl<'h> Stream<'h> {
                 .is_some_and(|(_, end)| *end >= to)
             {
                 findings.add("lost", || {
-                    let text = format!("lost event: {} was acknowledged to {} and belongs between positions {from} and {to}, but no watcher received it", named(event), who(write));
+                    let text = format!("lost event: {} was acknowledged to {} and belongs between positions {from} and {to}, but no watcher received it", describe_event(event), who(write));
                     let before = before.into_iter().flat_map(|(_, write, watch)| [write, watch]);
                     Case::new(text, before.chain([write, next, watch]))
                 });
@@ -321,7 +329,7 @@ impl<'h> Stream<'h> {
 
     /// Returns whether a write must produce an event. A removal does only if the value exists: its publish was
     /// acknowledged, or is at or before position `reached`, which the stream had reached when the removal began.
-    fn makes_event(&self, write: Done<'_>, reached: Option<i64>) -> bool {
+    fn makes_event(&self, write: OpRef<'_>, reached: Option<i64>) -> bool {
         let Op::Remove { value, .. } = write.op() else {
             return true;
         };

@@ -26,7 +26,7 @@ pub const START: &str = "start-ts";
 pub const COMMIT: &str = "commit-ts";
 
 /// Maximum number of overwritten versions to keep when checking a stream.
-const VERSIONS_KEPT: usize = 250_000;
+const MAX_STREAM_VERSIONS: usize = 250_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timestamped {
@@ -107,14 +107,14 @@ impl Checker for Timestamped {
             memory: budget.memory,
             ..Budget::UNLIMITED
         };
-        Some(Replay::new(*self, budget, VERSIONS_KEPT))
+        Some(Replay::new(*self, budget, MAX_STREAM_VERSIONS))
     }
 }
 
 impl Watch for Replay {
     fn observe(&mut self, event: &Event) {
         if self.end.is_none() && matches!(event.op, Op::Txn { .. }) {
-            self.end = self.take(event).and_then(|()| self.judge_reads()).err();
+            self.end = self.take(event).and_then(|()| self.check_reads()).err();
         }
     }
 
@@ -127,7 +127,7 @@ impl Watch for Replay {
             self.unknown.extend(writes(&op));
         }
         self.open_writers.clear();
-        let end = self.end.take().or_else(|| self.judge_reads().err());
+        let end = self.end.take().or_else(|| self.check_reads().err());
         let verdict = match (end, self.doubt) {
             (Some(verdict), _) => verdict,
             (_, Some(doubt)) => Verdict::unknown(doubt),
@@ -290,7 +290,7 @@ impl Replay {
             .partition_point(|version| version.commit <= time)
             .checked_sub(1);
         at.map(|at| (at, versions)).ok_or_else(|| Verdict::unknown(format!(
-"timestamp {time} in {key} is older than the {VERSIONS_KEPT} versions that are kept when checking a stream")))
+"timestamp {time} in {key} is older than the {MAX_STREAM_VERSIONS} versions that are kept when checking a stream")))
     }
 
     fn install(
@@ -336,16 +336,22 @@ impl Replay {
         }
         match reader {
             Some((time, reader)) if time >= commit => {
-                let but = format!(
+                let contradiction = format!(
                     "T{writer} began after it had completed and wrote {value} there at {commit}"
                 );
-                self.misread(reader, (key.clone(), old), time, &but, Some(writer))
+                self.report_wrong_read(
+                    reader,
+                    (key.clone(), old),
+                    time,
+                    &contradiction,
+                    Some(writer),
+                )
             }
             _ => Ok(()),
         }
     }
 
-    fn judge_reads(&mut self) -> Result<(), Verdict> {
+    fn check_reads(&mut self) -> Result<(), Verdict> {
         let known = self.open_writers.first().copied().unwrap_or(u64::MAX);
         while let Some(read) = self.waiting.pop_front_if(|read| read.completed < known) {
             let (at, versions) = self.version_at(&read.key, read.snapshot)?;
@@ -356,7 +362,7 @@ impl Replay {
                 reader,
             } = &mut versions[at];
             let writer = writer.map(|(name, _)| name);
-            let but = match writer {
+            let contradiction = match writer {
                 Some(name) if name > read.completed => {
                     format!(
                         "T{name} began after it had completed and wrote {value} there at {commit}"
@@ -371,7 +377,7 @@ impl Replay {
                     .to_owned(),
             };
             let seen = (read.key.clone(), read.value.clone());
-            self.misread(read.invoked, seen, read.snapshot, &but, writer)
+            self.report_wrong_read(read.invoked, seen, read.snapshot, &contradiction, writer)
                 .inspect_err(|_| self.unexplained = Some(read))?;
         }
         Ok(())
@@ -379,26 +385,28 @@ impl Replay {
 
     /// Reports a read that contradicts its snapshot. It is a violation unless a transaction with an unknown outcome may
     /// explain it.
-    fn misread(
+    fn report_wrong_read(
         &mut self,
         reader: u64,
         read: (Key, Value),
         time: i64,
-        but: &str,
+        contradiction: &str,
         writer: Option<u64>,
     ) -> Result<(), Verdict> {
-        let said = format!(
+        let description = format!(
             "T{reader} read {} in {} at timestamp {time}",
             read.1, read.0
         );
         if !self.unknown.contains(&read) {
             return Err(violation(
-                format!("inconsistent snapshot read: {said}, but {but}"),
+                format!("inconsistent snapshot read: {description}, but {contradiction}"),
                 writer.into_iter().chain([reader]),
             ));
         }
         self.doubt.get_or_insert_with(|| {
-            format!("{said}, which a transaction with an unknown outcome and timestamp wrote")
+            format!(
+                "{description}, which a transaction with an unknown outcome and timestamp wrote"
+            )
         });
         Ok(())
     }

@@ -31,7 +31,7 @@ pub struct AtLeastOnce;
 /// The operations on one queue.
 #[derive(Default)]
 struct Queue<'a> {
-    values: HashMap<&'a Value, Traffic<'a>>,
+    values: HashMap<&'a Value, ValueOps<'a>>,
     /// The last-invoked dequeue that found the queue empty.
     empty: Option<&'a Operation<'a>>,
     dequeues_unknown: u64,
@@ -39,7 +39,7 @@ struct Queue<'a> {
 
 /// The operations on one value.
 #[derive(Default)]
-struct Traffic<'a> {
+struct ValueOps<'a> {
     /// Enqueues that did not fail, in the order of their invocations.
     enqueues: Vec<&'a Operation<'a>>,
     failed: Option<&'a Operation<'a>>,
@@ -48,7 +48,7 @@ struct Traffic<'a> {
 }
 
 #[derive(Default)]
-struct Figures {
+struct QueueStats {
     acknowledged: u64,
     dequeued: u64,
     recovered: u64,
@@ -66,7 +66,7 @@ impl Checker for TotalQueue {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            judge(operations, false, meter)
+            check_queues(operations, false, meter)
         })
     }
 }
@@ -82,12 +82,12 @@ impl Checker for AtLeastOnce {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            judge(operations, true, meter)
+            check_queues(operations, true, meter)
         })
     }
 }
 
-fn judge<'a>(
+fn check_queues<'a>(
     operations: &'a [Operation<'a>],
     may_repeat: bool,
     meter: &mut Meter,
@@ -98,36 +98,36 @@ fn judge<'a>(
         ("duplicated", "duplicate deliveries"),
         ("unexpected", "unexpected values"),
     ]);
-    let mut figures = Figures::default();
+    let mut stats = QueueStats::default();
     for (key, queue) in &mut queues {
         // Sort by first operation, so that the message is deterministic.
-        let mut values: Vec<(&Value, Traffic<'_>)> = queue.values.drain().collect();
-        values.sort_unstable_by_key(|(_, traffic)| traffic.first());
+        let mut values: Vec<(&Value, ValueOps<'_>)> = queue.values.drain().collect();
+        values.sort_unstable_by_key(|(_, ops)| ops.first());
         let mut lost: Vec<(&Value, &Operation<'_>)> = Vec::new();
-        for (value, mut traffic) in values {
-            meter.work(1 + traffic.enqueues.len() + traffic.dequeues.len())?;
-            traffic.sort();
-            figures.count(&traffic);
-            traffic.strangers(key, value, may_repeat, &mut findings);
+        for (value, mut ops) in values {
+            meter.work(1 + ops.enqueues.len() + ops.dequeues.len())?;
+            ops.sort();
+            stats.count(&ops);
+            ops.report_unmatched_dequeues(key, value, may_repeat, &mut findings);
             let gone = |enqueue: &Operation<'_>| {
                 let empty = queue.empty.map(|empty| empty.invoked_at);
                 empty.is_some_and(|empty| enqueue.completed_at < Some(empty))
             };
             // A dequeue that could match several enqueues is first matched with those that must have been removed.
-            let missing = traffic.missing(gone);
-            figures.remaining += (traffic.missing(|_| true).len() - missing.len()) as u64;
+            let missing = ops.missing(gone);
+            stats.remaining += (ops.missing(|_| true).len() - missing.len()) as u64;
             lost.extend(missing.into_iter().map(|enqueue| (value, enqueue)));
         }
         if let Some(empty) = queue.empty {
-            judge_lost(key, &lost, empty, queue.dequeues_unknown, &mut findings);
+            report_lost(key, &lost, empty, queue.dequeues_unknown, &mut findings);
         }
     }
-    let Figures {
+    let QueueStats {
         acknowledged,
         dequeued,
         recovered,
         remaining,
-    } = figures;
+    } = stats;
     let verdict = findings.verdict(|| match (acknowledged, dequeued, remaining) {
         (0, _, _) => Verdict::unknown("nothing was enqueued"),
         (_, 0, _) if queues.values().all(|queue| queue.empty.is_none()) => {
@@ -154,7 +154,7 @@ fn judge<'a>(
 }
 
 /// Reports the values in `lost`, except for as many as dequeues with an unknown outcome may have removed.
-fn judge_lost<'a>(
+fn report_lost<'a>(
     key: &Key,
     lost: &[(&Value, &'a Operation<'a>)],
     empty: &'a Operation<'a>,
@@ -175,10 +175,10 @@ fn judge_lost<'a>(
                 let all: Vec<String> = lost.iter().map(|(v, _)| v.to_string()).collect();
                 text = format!(
                     "lost value in queue {key}: {} were acknowledged and never dequeued, and dequeues with an unknown outcome can explain only {excused} of them, but {} found the queue empty",
-                    few(&all),
+                    abbreviate(&all),
                     who(empty)
                 );
-                named.extend(lost.iter().take(LISTED).map(|(_, enqueue)| *enqueue));
+                named.extend(lost.iter().take(MAX_LISTED_VALUES).map(|(_, enqueue)| *enqueue));
             }
             Case::new(text, named)
         });
@@ -186,12 +186,16 @@ fn judge_lost<'a>(
 }
 
 /// Maximum number of values to list in a message.
-const LISTED: usize = 8;
+const MAX_LISTED_VALUES: usize = 8;
 
-fn few(all: &[String]) -> String {
+fn abbreviate(all: &[String]) -> String {
     match all.len() {
-        0..=LISTED => all.join(", "),
-        n => format!("{} and {} more", all[..LISTED].join(", "), n - LISTED),
+        0..=MAX_LISTED_VALUES => all.join(", "),
+        n => format!(
+            "{} and {} more",
+            all[..MAX_LISTED_VALUES].join(", "),
+            n - MAX_LISTED_VALUES
+        ),
     }
 }
 
@@ -200,15 +204,15 @@ fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Queue<'a>> 
     for operation in operations {
         match (operation.op(), operation.ret()) {
             (Op::Enqueue { key, value }, _) => {
-                let traffic = queues
+                let ops = queues
                     .entry(key)
                     .or_default()
                     .values
                     .entry(value)
                     .or_default();
                 match operation.failure() {
-                    Some(_) => traffic.failed = traffic.failed.or(Some(operation)),
-                    None => traffic.enqueues.push(operation),
+                    Some(_) => ops.failed = ops.failed.or(Some(operation)),
+                    None => ops.enqueues.push(operation),
                 }
             }
             (Op::Dequeue { key }, Some(Ret::Value(Value::Nil))) => {
@@ -232,7 +236,7 @@ fn collect<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Queue<'a>> 
     queues
 }
 
-impl<'a> Traffic<'a> {
+impl<'a> ValueOps<'a> {
     fn first(&self) -> Option<usize> {
         let firsts = [self.enqueues.first(), self.dequeues.first()];
         let firsts = firsts.into_iter().flatten().chain(&self.failed);
@@ -246,13 +250,13 @@ impl<'a> Traffic<'a> {
 
     /// Returns the acknowledged enqueues that satisfy `required` and have no matching dequeue. A matching dequeue must
     /// complete after the enqueue began. The latest enqueues have the fewest candidates, so they are matched first.
-    fn missing(&self, due: impl Fn(&Operation<'a>) -> bool) -> Vec<&'a Operation<'a>> {
+    fn missing(&self, required: impl Fn(&Operation<'a>) -> bool) -> Vec<&'a Operation<'a>> {
         let mut dequeues = self.dequeues.iter().rev().peekable();
         let mut missing: Vec<&Operation<'_>> = self
             .enqueues
             .iter()
             .rev()
-            .filter(|enqueue| enqueue.is_ok() && due(enqueue))
+            .filter(|enqueue| enqueue.is_ok() && required(enqueue))
             .filter(|enqueue| {
                 let after =
                     |dequeue: &&&Operation<'_>| dequeue.completed_at > Some(enqueue.invoked_at);
@@ -266,7 +270,13 @@ impl<'a> Traffic<'a> {
 
     /// Reports dequeues without a matching enqueue that began before they completed. The earliest dequeues have the
     /// fewest candidates, so they are matched first.
-    fn strangers(&self, key: &Key, value: &Value, may_repeat: bool, findings: &mut Findings) {
+    fn report_unmatched_dequeues(
+        &self,
+        key: &Key,
+        value: &Value,
+        may_repeat: bool,
+        findings: &mut Findings,
+    ) {
         let mut enqueues = self.enqueues.iter().peekable();
         let mut earlier: Option<&Operation<'_>> = None;
         for dequeue in &self.dequeues {
@@ -276,19 +286,19 @@ impl<'a> Traffic<'a> {
                 earlier = Some(dequeue);
                 continue;
             }
-            let whose = who(dequeue);
+            let dequeuer = who(dequeue);
             match (earlier, self.enqueues.first()) {
 (Some(_), _) if may_repeat => {}
                 (Some(earlier), _) => findings.add("duplicated", || {
                     let text = format!(
-                        "duplicate delivery of value {value} from queue {key}: {} dequeued it, and {whose} dequeued it again",
+                        "duplicate delivery of value {value} from queue {key}: {} dequeued it, and {dequeuer} dequeued it again",
                         who(earlier)
                     );
                     Case::new(text, [earlier, *dequeue])
                 }),
                 (None, Some(enqueue)) => findings.add("unexpected", || {
                     let text = format!(
-                        "unexpected value: {whose} dequeued {value} from queue {key} before {} enqueued it",
+                        "unexpected value: {dequeuer} dequeued {value} from queue {key} before {} enqueued it",
                         who(enqueue)
                     );
                     Case::new(text, [*enqueue, *dequeue])
@@ -296,14 +306,14 @@ impl<'a> Traffic<'a> {
                 (None, None) => findings.add("unexpected", || match self.failed {
                     Some(failed) => {
                         let text = format!(
-                            "unexpected value: {whose} dequeued {value} from queue {key}, but the enqueue by {} failed",
+                            "unexpected value: {dequeuer} dequeued {value} from queue {key}, but the enqueue by {} failed",
                             who(failed)
                         );
                         Case::new(text, [failed, *dequeue])
                     }
                     None => {
                         let text = format!(
-                            "unexpected value: {whose} dequeued {value} from queue {key}, which was never enqueued"
+                            "unexpected value: {dequeuer} dequeued {value} from queue {key}, which was never enqueued"
                         );
                         Case::new(text, [*dequeue])
                     }
@@ -313,13 +323,13 @@ impl<'a> Traffic<'a> {
     }
 }
 
-impl Figures {
-    fn count(&mut self, traffic: &Traffic<'_>) {
-        let acknowledged = traffic.enqueues.iter().filter(|e| e.is_ok()).count();
+impl QueueStats {
+    fn count(&mut self, ops: &ValueOps<'_>) {
+        let acknowledged = ops.enqueues.iter().filter(|e| e.is_ok()).count();
         self.acknowledged += acknowledged as u64;
-        self.dequeued += traffic.dequeues.len() as u64;
-        let unknown = traffic.enqueues.len() - acknowledged;
-        let beyond = traffic.dequeues.len().saturating_sub(acknowledged);
+        self.dequeued += ops.dequeues.len() as u64;
+        let unknown = ops.enqueues.len() - acknowledged;
+        let beyond = ops.dequeues.len().saturating_sub(acknowledged);
         self.recovered += beyond.min(unknown) as u64;
     }
 }

@@ -16,7 +16,7 @@ use crate::{History, Key, Op, Phase, Ret, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of subset sums to enumerate. Beyond it, only the minimum and maximum are checked.
-const SUMS_MAX: usize = 1 << 14;
+const MAX_SUBSET_SUMS: usize = 1 << 14;
 
 /// Checks transfers by the final balances.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,12 +33,12 @@ struct Account<'a> {
     /// The net change from acknowledged transfers.
     certain: i128,
     /// The changes from transfers with an unknown outcome.
-    perhaps: Vec<i128>,
+    uncertain: Vec<i128>,
     reads: Vec<(&'a Operation<'a>, i128)>,
 }
 
 /// The final balance of an account.
-struct End<'a> {
+struct FinalBalance<'a> {
     balance: i128,
     read: &'a Operation<'a>,
     /// The position in the history from which the account is known to have this balance.
@@ -47,7 +47,7 @@ struct End<'a> {
 
 impl<'a> Account<'a> {
     /// Returns the final balance. Only reads that began after the last transfer finished count.
-    fn end(&self, last_transfer: usize) -> Option<End<'a>> {
+    fn end(&self, last_transfer: usize) -> Option<FinalBalance<'a>> {
         let &(read, balance) = self.reads.last()?;
         let same = self
             .reads
@@ -55,7 +55,7 @@ impl<'a> Account<'a> {
             .rev()
             .take_while(|(read, held)| read.invoked_at > last_transfer && *held == balance);
         let since = same.filter_map(|(read, _)| read.completed_at).min()?;
-        Some(End {
+        Some(FinalBalance {
             balance,
             read,
             since,
@@ -71,11 +71,11 @@ fn bounds(amounts: &[i128]) -> (i128, i128) {
 
 /// Returns whether a subset of `amounts` may add up to `sum`.
 fn may_add_up(amounts: &[i128], sum: i128, meter: &mut Meter) -> Result<bool, Exhausted> {
-    let (least, most) = bounds(amounts);
+    let (min_sum, max_sum) = bounds(amounts);
     let mut sums = BTreeSet::from([0]);
     for amount in amounts {
-        if sums.contains(&sum) || sums.len() > SUMS_MAX {
-            return Ok((least..=most).contains(&sum));
+        if sums.contains(&sum) || sums.len() > MAX_SUBSET_SUMS {
+            return Ok((min_sum..=max_sum).contains(&sum));
         }
         meter.work(sums.len())?;
         let mut more = sums.iter().map(|sum| sum + amount).collect();
@@ -94,7 +94,11 @@ impl Transfers {
         Self { total: Some(total) }
     }
 
-    fn judge(self, operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+    fn check_transfers(
+        self,
+        operations: &[Operation<'_>],
+        meter: &mut Meter,
+    ) -> Result<Verdict, Exhausted> {
         let mut findings = Findings::of(&[
             ("wrong_total", "wrong totals"),
             ("wrong_balance", "accounts with a wrong balance"),
@@ -132,9 +136,9 @@ impl Transfers {
                     for (key, change) in [(from, -amount), (to, amount)] {
                         let account = accounts.entry(key).or_default();
                         if certain {
-                            account.certain += change
+                            account.certain += change;
                         } else {
-                            account.perhaps.push(change)
+                            account.uncertain.push(change);
                         }
                     }
                     unknown.extend((!certain).then_some((from, to, amount)));
@@ -189,7 +193,7 @@ impl Transfers {
             .filter_map(|account| account.opened_with)
             .reduce(|sum, amount| sum + amount);
         let total = self.total.map(i128::from).or(opened);
-        let ends: Option<BTreeMap<&Key, End<'_>>> = accounts
+        let ends: Option<BTreeMap<&Key, FinalBalance<'_>>> = accounts
             .iter()
             .map(|(key, account)| Some((*key, account.end(last_transfer)?)))
             .collect();
@@ -236,26 +240,29 @@ impl Transfers {
         }
         // An account that was never opened started empty only if the opened accounts held the whole total.
         let unopened = opened.filter(|_| opened == total).map(|_| 0);
-        for ((key, account), End { balance, read, .. }) in accounts.iter().zip(ends.values()) {
+        for ((key, account), FinalBalance { balance, read, .. }) in
+            accounts.iter().zip(ends.values())
+        {
             let Some(first) = account.opened_with.or(unopened) else {
                 continue;
             };
             let left = first + account.certain;
-            if !may_add_up(&account.perhaps, balance - left, meter)? {
-                let leave = match bounds(&account.perhaps) {
+            if !may_add_up(&account.uncertain, balance - left, meter)? {
+                let expected = match bounds(&account.uncertain) {
                     (0, 0) => format!("its transfers result in {left}"),
-                    (least, most) if (least..=most).contains(&(balance - left)) => {
+                    (min_sum, max_sum) if (min_sum..=max_sum).contains(&(balance - left)) => {
                         "no subset of its transfers results in that".to_owned()
                     }
-                    (least, most) => {
+                    (min_sum, max_sum) => {
                         format!(
                             "its transfers result in {} to {}",
-                            left + least,
-                            left + most
+                            left + min_sum,
+                            left + max_sum
                         )
                     }
                 };
-                let text = format!("wrong balance: account {key} ends with {balance}, but {leave}");
+                let text =
+                    format!("wrong balance: account {key} ends with {balance}, but {expected}");
                 findings.add("wrong_balance", || Case::new(text, [*read]));
             }
         }
@@ -287,7 +294,7 @@ impl Checker for Transfers {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            self.judge(operations, meter)
+            self.check_transfers(operations, meter)
         })
     }
 }

@@ -34,13 +34,13 @@ impl Checker for UniqueIds {
             let mut findings = Findings::of(&[("duplicated", "duplicate ids")]);
             let mut given: HashMap<(&Key, &Value), &Operation<'_>> = HashMap::new();
             let mut ranges: BTreeMap<&Key, (&Value, &Value)> = BTreeMap::new();
-            let (mut asked, mut got) = (0u64, 0u64);
+            let (mut requested, mut got) = (0u64, 0u64);
             for operation in operations {
                 meter.work(1)?;
                 let Op::Generate { key } = operation.op() else {
                     continue;
                 };
-                asked += 1;
+                requested += 1;
                 let Some(Ret::Value(id)) = operation.ret() else {
                     continue;
                 };
@@ -73,7 +73,7 @@ impl Checker for UniqueIds {
                 _ => Verdict::valid(),
             });
             Ok(verdict
-                .with("asked", asked)
+                .with("asked", requested)
                 .with("given", got)
                 .with("ranges", ranges))
         })

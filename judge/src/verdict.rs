@@ -150,7 +150,7 @@ impl Verdict {
     /// Truncates long strings in the reason and details, since a value may be megabytes long. The history keeps the
     /// full values.
     pub fn shorten(&mut self) {
-        shorten(&mut self.reason, SENTENCE_MAX);
+        shorten(&mut self.reason, MAX_SENTENCE_CHARS);
         for (name, detail) in &mut self.details {
             shorten_all(name, detail);
         }
@@ -164,12 +164,12 @@ impl Verdict {
 }
 
 /// Maximum number of characters in a sentence.
-const SENTENCE_MAX: usize = 1_000;
+const MAX_SENTENCE_CHARS: usize = 1_000;
 /// Maximum number of characters in an operation's label in a diagram.
-const LABEL_MAX: usize = 80;
+const MAX_LABEL_CHARS: usize = 80;
 
-fn shorten(text: &mut String, most: usize) {
-    if let Cow::Owned(short) = shakedown_text::shown::short(text, most) {
+fn shorten(text: &mut String, max_chars: usize) {
+    if let Cow::Owned(short) = shakedown_text::shown::short(text, max_chars) {
         *text = short;
     }
 }
@@ -178,8 +178,8 @@ fn shorten_all(name: &str, detail: &mut serde_json::Value) {
     match (name, detail) {
         // An embedded history file is useless if truncated.
         ("history", _) => {}
-        ("label", serde_json::Value::String(text)) => shorten(text, LABEL_MAX),
-        (_, serde_json::Value::String(text)) => shorten(text, SENTENCE_MAX),
+        ("label", serde_json::Value::String(text)) => shorten(text, MAX_LABEL_CHARS),
+        (_, serde_json::Value::String(text)) => shorten(text, MAX_SENTENCE_CHARS),
         (_, serde_json::Value::Array(items)) => {
             items.iter_mut().for_each(|item| shorten_all(name, item));
         }
@@ -198,7 +198,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_users_wrote_is_shortened_and_a_history_is_not() {
+    fn long_strings_are_shortened_except_for_the_history() {
         let long = "x".repeat(10_000);
         let mut verdict = Verdict::invalid(format!("process 1 read {long}"))
             .with("possible", json!([long]))

@@ -40,7 +40,7 @@ fn threads_on_an_atomic_are_linearizable() {
 }
 
 #[test]
-fn a_lost_update_among_thousands_of_calls_is_told_by_three() {
+fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
     let recorder = Recorder::new();
     let (mut a, mut b) = (recorder.client(), recorder.client());
     for held in 0..3_000 {
@@ -57,12 +57,12 @@ fn a_lost_update_among_thousands_of_calls_is_told_by_three() {
     assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{judgement}");
     assert!(explanation.witness.confirmed && explanation.witness.independent);
     let panic = std::panic::catch_unwind(|| judgement.assert()).unwrap_err();
-    let said = panic.downcast_ref::<String>().unwrap();
+    let message = panic.downcast_ref::<String>().unwrap();
     assert!(
-        said.contains("3 of 6001 operations are shown; they start from Sum(1999)"),
-        "{said}"
+        message.contains("3 of 6001 operations are shown; they start from Sum(1999)"),
+        "{message}"
     );
-    let (_, page) = said.split_once("diagram: ").unwrap();
+    let (_, page) = message.split_once("diagram: ").unwrap();
     assert!(std::fs::read_to_string(page).unwrap().contains("5 → 2000"));
     std::fs::remove_file(page).unwrap();
 }
@@ -110,7 +110,7 @@ fn built_in_models_are_found_by_name() {
         );
     }
     client.call(Op::Dequeue { key: 0.into() }, || Ret::Value(2.into()));
-    let said = recorder.check_model("fifo-queue").unwrap().to_string();
-    assert!(said.contains("dequeue 2  <- impossible"), "{said}");
+    let message = recorder.check_model("fifo-queue").unwrap().to_string();
+    assert!(message.contains("dequeue 2  <- impossible"), "{message}");
     assert!(Recorder::new().check_model("fifo").is_err());
 }

@@ -78,14 +78,14 @@ fn a_page_says_in_words_what_its_picture_shows() {
             violations::stale_read(),
             vec![
                 "INVALID",
-                "✗ read 41: the state there can only be 42",
-                "3 of the history's 43 operations are wrong by themselves: leave out any one",
-                "Fault meanwhile: partition n1",
+                "✗ read 41: the state here can only be 42",
+                "with 3 of the history's 43 operations. This is minimal: removing any of them",
+                "Active fault: partition n1",
             ],
         ),
         (
             violations::lost_write(),
-            vec!["✗ read nil: the state there can only be 17", "kill n2"],
+            vec!["✗ read nil: the state here can only be 17", "kill n2"],
         ),
         (
             violations::split_brain_cas(),
@@ -95,16 +95,16 @@ fn a_page_says_in_words_what_its_picture_shows() {
             violations::read_of_a_failed_write(),
             vec![
                 "write 9 (failed)",
-                "✗ read 9: the state there can only be 8",
-                "2 operations that are wrong by themselves, and 1 more that the verdict names",
+                "✗ read 9: the state here can only be 8",
+                "Counterexample with 2 operations, and 1 more mentioned in the verdict",
             ],
         ),
         (
             violations::g_single(),
             vec![
-                "G-single: a transaction saw part of what others did",
+                "G-single: read skew (a transaction saw some effects",
                 "they form a G-single",
-                "A circle can't be put in an order.",
+                "A cycle means that no such order exists.",
             ],
         ),
         (
@@ -117,26 +117,23 @@ fn a_page_says_in_words_what_its_picture_shows() {
                 "element 6 of set s is lost",
                 "without 6",
                 "kill n1 n2 n3",
-                "11 of these operations are not drawn",
+                "The diagram omits 11 of these operations",
             ],
         ),
         (
             violations::unbalanced_bank(),
             vec![
                 "hold 95 together instead of 100",
-                "read 0=45 1=30 2=20, together 95",
+                "read 0=45 1=30 2=20, total 95",
             ],
         ),
         (
             violations::long_order(),
-            vec![
-                "25 operations before",
-                "✗ cas 29→30: the state there can only be 30",
-            ],
+            vec!["25 omitted", "✗ cas 29→30: the state here can only be 30"],
         ),
         (
             violations::unknown_outcomes(),
-            vec!["write 1 (unknown)", "the state there can only be 2"],
+            vec!["write 1 (unknown)", "the state here can only be 2"],
         ),
     ] {
         let page = page_of(&case);
@@ -210,5 +207,5 @@ fn a_valid_history_has_a_page_too() {
         events: 12_345,
     };
     let page = page(&source, &verdicts);
-    assert!(page.contains("All 12,345 events were judged"));
+    assert!(page.contains("All 12,345 events were checked"));
 }

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_takes_a_quoted_word_for_what_it_is() {
+    fn a_shell_treats_a_quoted_word_literally() {
         let odd = "it's $HOME; `ls` \\ \"x\"";
         let output = std::process::Command::new("sh")
             .args(["-c", &format!("printf %s {}", quoted(odd))])

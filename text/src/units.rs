@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_whole_number_counts_in_its_unit() {
+    fn an_integer_is_scaled_by_its_unit() {
         assert_eq!(size("64MiB"), Some(64 << 20));
         assert_eq!(size(" 4 kB"), Some(4_000));
         assert_eq!(duration("250us"), Some(Duration::from_micros(250)));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_unit_or_past_every_limit_it_is_none() {
+    fn a_missing_unit_or_an_overflow_is_rejected() {
         for text in ["64", "MiB", "1.5MiB", "-1B", "64mib", "99999999999GiB", ""] {
             assert_eq!(size(text), None, "{text}");
         }

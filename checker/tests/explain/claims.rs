@@ -18,7 +18,7 @@ fn claim(checker: &str, operations: &[&str]) -> Option<String> {
 }
 
 #[test]
-fn a_lost_element_is_shown_unless_it_was_removed_or_comes_back() {
+fn a_lost_element_is_confirmed_unless_it_was_removed_or_reappears() {
     let set = |operations: &[&str]| claim("set-full", operations);
     let lost = ["add 1 1", "add 1 2", "list 1 = 2"];
     assert!(set(&lost).unwrap().starts_with("1 was acknowledged"));
@@ -28,7 +28,7 @@ fn a_lost_element_is_shown_unless_it_was_removed_or_comes_back() {
 }
 
 #[test]
-fn elements_that_are_there_twice_or_by_nobody_are_shown() {
+fn duplicate_and_never_added_elements_are_confirmed() {
     let set = |operations: &[&str]| claim("set-full", operations);
     let twice = set(&["add 1 1", "list 1 = 1,1"]);
     assert_eq!(twice.unwrap(), "a read returned 1 twice");
@@ -55,7 +55,7 @@ fn totals_of_the_same_accounts_are_compared() {
 }
 
 #[test]
-fn ids_elements_of_queues_and_reads_that_go_back_are_shown() {
+fn duplicate_ids_duplicate_dequeues_and_non_monotonic_reads_are_confirmed() {
     let ids = |operations: &[&str]| claim("unique-ids", operations);
     assert!(ids(&["generate 1 = 7", "generate 1 = 7"]).is_some());
     assert_eq!(ids(&["generate 1 = 7", "generate 1 = 8"]), None);
@@ -71,7 +71,7 @@ fn ids_elements_of_queues_and_reads_that_go_back_are_shown() {
 }
 
 #[test]
-fn a_counter_is_held_between_what_was_there_and_what_can_have_been() {
+fn a_counter_read_outside_its_bounds_is_confirmed() {
     let counter = |operations: &[&str]| claim("counter-bounds", operations);
     assert!(counter(&["add 1 2", "read 1 = 1"]).is_some());
     assert!(counter(&["add 1 2", "read 1 = 3"]).is_some());
@@ -84,7 +84,7 @@ fn a_counter_is_held_between_what_was_there_and_what_can_have_been() {
 }
 
 #[test]
-fn lists_that_are_too_long_for_all_orders_are_judged_by_what_they_show() {
+fn list_violations_are_confirmed_without_trying_all_orders() {
     let of = |operations: &[&str]| {
         let history = history(operations);
         let operations = history.operations().unwrap();

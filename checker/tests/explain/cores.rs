@@ -142,7 +142,7 @@ fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
 }
 
 #[test]
-fn the_second_look_agrees_with_the_checker_on_random_histories_and_its_orders_hold() {
+fn independent_verification_agrees_with_the_checker_on_random_histories() {
     for seed in 2_000..3_500 {
         let history = random(seed);
         let operations = history.operations().unwrap();
@@ -206,7 +206,7 @@ fn tamper(history: &History, order: &[usize]) {
 }
 
 #[test]
-fn explanations_of_random_histories_hold_together() {
+fn explanations_of_random_histories_are_consistent() {
     for seed in 5_000..5_600 {
         let history = random(seed);
         let checker = checker();
@@ -273,13 +273,14 @@ fn explanations_of_random_histories_hold_together() {
             latest = latest.max(shown.invoked_at);
         }
         for shown in &explanation.operations {
-            let due = shown.fate == Ending::Happened && shown.completed_at < culprit.completed_at;
+            let required =
+                shown.fate == Ending::Happened && shown.completed_at < culprit.completed_at;
             let position = explanation.operations.iter().position(|one| one == shown);
             let there = place
                 .order
                 .iter()
                 .any(|taken| Some(taken.operation) == position);
-            assert!(there || !due, "{seed}: {shown:?} is missing");
+            assert!(there || !required, "{seed}: {shown:?} is missing");
         }
         assert!(place.complete, "{seed}");
         let culprit = find(culprit.index);
@@ -355,7 +356,7 @@ fn a_stale_read_among_thousands_is_explained_by_three_operations_and_its_fault()
 }
 
 #[test]
-fn an_operation_of_unknown_outcome_is_shown_as_one() {
+fn an_unknown_outcome_is_shown_as_unknown() {
     let mut script = Script::default();
     script.event(0, Phase::Invoke, write(1, 1));
     script.event(0, Phase::Info(Reason::new("timeout")), write(1, 1));
@@ -370,9 +371,9 @@ fn an_operation_of_unknown_outcome_is_shown_as_one() {
 }
 
 /// A checker that rejects every non-empty history without useful details.
-struct Sullen;
+struct RejectAll;
 
-impl Checker for Sullen {
+impl Checker for RejectAll {
     fn name(&self) -> &'static str {
         "sullen"
     }
@@ -386,9 +387,9 @@ impl Checker for Sullen {
 }
 
 /// A checker that panics on any history but the original, and hence during shrinking.
-struct Brittle(usize);
+struct PanicsWhenShrunk(usize);
 
-impl Checker for Brittle {
+impl Checker for PanicsWhenShrunk {
     fn name(&self) -> &'static str {
         "brittle"
     }
@@ -400,10 +401,10 @@ impl Checker for Brittle {
 }
 
 #[test]
-fn any_checker_is_explained_by_a_part_that_it_rejects_by_itself() {
+fn any_checker_is_explained_by_a_subhistory_that_it_rejects() {
     let history = random(1);
-    let verdict = Sullen.check(&history, Budget::default());
-    let explanation = explain(&history, &Sullen, &verdict, TIME).unwrap();
+    let verdict = RejectAll.check(&history, Budget::default());
+    let explanation = explain(&history, &RejectAll, &verdict, TIME).unwrap();
     assert_eq!(explanation.core.operations, 1);
     assert!(explanation.place.is_none());
     assert_eq!(
@@ -413,9 +414,9 @@ fn any_checker_is_explained_by_a_part_that_it_rejects_by_itself() {
 }
 
 #[test]
-fn an_explanation_that_fails_takes_no_verdict_with_it() {
+fn a_failed_explanation_keeps_the_verdict() {
     let history = random(1);
-    let checkers: Vec<Box<dyn Checker>> = vec![Box::new(Brittle(history.events.len()))];
+    let checkers: Vec<Box<dyn Checker>> = vec![Box::new(PanicsWhenShrunk(history.events.len()))];
     let mut verdicts = check_all(&history, &checkers, Budget::default());
     explain_all(&history, &checkers, &mut verdicts, TIME);
     let verdict = &verdicts["brittle"];
@@ -427,7 +428,7 @@ fn an_explanation_that_fails_takes_no_verdict_with_it() {
 }
 
 #[test]
-fn what_can_not_be_made_small_is_drawn_in_part_and_says_so() {
+fn a_large_counterexample_is_drawn_partially_with_a_remark() {
     // This checker rejects any history of 100 or more operations, so the counterexample stays large.
     struct Long;
     impl Checker for Long {
@@ -490,7 +491,7 @@ fn an_explanation_ends_in_time_however_slow_the_checker_is() {
 }
 
 #[test]
-fn of_a_long_order_the_beginning_is_told_by_the_state_that_it_left() {
+fn the_prefix_of_a_long_order_is_replaced_by_its_resulting_state() {
     let cas = |from: i64| Op::Cas {
         key: key(1),
         from: from.into(),

@@ -46,7 +46,7 @@ fn write_skew() -> (History, u64, u64) {
 }
 
 #[test]
-fn a_cycle_that_is_there_is_confirmed() {
+fn a_real_cycle_is_confirmed() {
     let (history, writer, reader) = read_skew();
     let single = cycle("G-single", &[(reader, "rw"), (writer, "wr")]);
     let text = verify(&history, &single).unwrap();
@@ -65,7 +65,7 @@ fn a_cycle_that_is_there_is_confirmed() {
 }
 
 #[test]
-fn registers_are_ordered_by_who_built_upon_what() {
+fn register_versions_are_ordered_by_read_modify_writes() {
     let mut script = Script::default();
     let first = script.txn(0, &[put("x", 1), put("y", 1)]);
     let second = script.txn(1, &[get("x", Some(1)), put("x", 2), put("y", 2)]);
@@ -156,7 +156,7 @@ fn a_cycle_that_was_tampered_with_is_refused() {
 }
 
 #[test]
-fn a_cycle_in_time_needs_a_name_that_says_so() {
+fn a_real_time_cycle_requires_a_realtime_anomaly_name() {
     let mut script = Script::default();
     let writer = script.txn(0, &[append("x", 1)]);
     let stale = script.txn(0, &[read("x", &[])]);
@@ -172,7 +172,7 @@ fn a_cycle_in_time_needs_a_name_that_says_so() {
 }
 
 #[test]
-fn anomalies_without_a_cycle_are_looked_up_too() {
+fn anomalies_without_a_cycle_are_verified() {
     let mut script = Script::default();
     let failed = script.failed_txn(0, &[append("x", 1)]);
     let between = script.txn(1, &[append("y", 1), append("y", 2)]);
@@ -210,7 +210,7 @@ fn anomalies_without_a_cycle_are_looked_up_too() {
 }
 
 #[test]
-fn two_that_replaced_one_version_are_told_from_two_that_built_upon_one_another() {
+fn a_lost_update_is_distinguished_from_sequential_updates() {
     let mut script = Script::default();
     let one = script.txn(0, &[get("x", None), put("x", 1)]);
     let other = script.txn(1, &[get("x", None), put("x", 2)]);

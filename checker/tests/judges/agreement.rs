@@ -1,6 +1,6 @@
 //! Compares a checker with a reference implementation (the oracle) on many random histories.
 
-use crate::scene::{Object, play};
+use crate::simulation::{Object, simulate};
 use checker::{Budget, Checker, History, Phase, Validity, Verdict};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -35,7 +35,7 @@ pub fn agree<O: Object>(
         let mut rng = Pcg64::seed_from_u64(seed);
         let operations = rng.random_range(1..18);
         let mut object = object(&mut rng);
-        let history = play(&mut rng, operations, &mut object);
+        let history = simulate(&mut rng, operations, &mut object);
         let expected = oracle(&history);
         let verdict = check(checker, &history);
         assert_eq!(
@@ -43,7 +43,7 @@ pub fn agree<O: Object>(
             expected,
             "seed {seed}: {}\n{}",
             verdict.reason,
-            told(&history)
+            format_history(&history)
         );
         counts[expected as usize] += 1;
         if expected == Validity::Invalid && witness != Witness::Unnamed {
@@ -85,8 +85,8 @@ pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, wit
             Validity::Invalid,
             "{}\n{}\nalone:\n{}",
             verdict.reason,
-            told(history),
-            told(&part)
+            format_history(history),
+            format_history(&part)
         );
     }
 }
@@ -100,7 +100,7 @@ fn named(reason: &str) -> BTreeSet<u64> {
 
 /// Returns the subhistory of the given invocations.
 fn only(history: &History, invocations: &BTreeSet<u64>) -> History {
-    let operations = crate::scene::operations(history);
+    let operations = crate::simulation::operations(history);
     let kept: BTreeSet<u64> = operations
         .iter()
         .filter(|operation| invocations.contains(&operation.invocation.index))
@@ -113,7 +113,7 @@ fn only(history: &History, invocations: &BTreeSet<u64>) -> History {
     part
 }
 
-pub fn told(history: &History) -> String {
+pub fn format_history(history: &History) -> String {
     let lines = history.events.iter().map(|event| {
         format!(
             "{} {} {:?} {:?}\n",

@@ -75,7 +75,7 @@ fn oracle(judge: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> 
 }
 
 #[test]
-fn random_outages_are_judged_by_comparing_all_attempts() {
+fn random_outages_are_checked_by_comparing_all_attempts() {
     let judge = Availability {
         recovery: std::time::Duration::from_secs(6),
         ..Availability::default()

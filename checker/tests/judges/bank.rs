@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, operations};
+use crate::simulation::{Object, operations};
 use checker::bank::Bank;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -39,7 +39,7 @@ struct Careless {
 }
 
 impl Object for Careless {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         if rng.random_bool(0.5) {
             return read_all();
         }
@@ -98,7 +98,7 @@ fn oracle(history: &History) -> Validity {
 }
 
 #[test]
-fn random_banks_are_judged_by_the_definition() {
+fn random_banks_are_checked_by_the_definition() {
     agree(
         &Bank::new(),
         |rng| Careless {

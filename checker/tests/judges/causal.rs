@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, operations};
+use crate::simulation::{Object, operations};
 use checker::causal::Causal;
 use checker::history::Operation;
 use checker::{History, Key, Mop, Op, Ret, Seen, Validity, Value};
@@ -48,7 +48,7 @@ impl Replicas {
 }
 
 impl Object for Replicas {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let key = rng.random_range(0..KEYS);
         let other = (key + 1) % KEYS;
         self.next += 2;
@@ -189,7 +189,7 @@ fn oracle(history: &History) -> Validity {
 }
 
 #[test]
-fn random_replicas_are_judged_by_the_closure_of_their_causes() {
+fn random_replicas_are_checked_by_the_closure_of_their_causes() {
     agree(
         &Causal,
         |rng| Replicas {

@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, before, operations};
+use crate::simulation::{Object, before, operations};
 use checker::causal_reverse::CausalReverse;
 use checker::history::Operation;
 use checker::{History, Key, Op, Ret, Validity, Value};
@@ -51,7 +51,7 @@ struct Clocks {
 }
 
 impl Object for Clocks {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         match (
             self.unwritten.pop().filter(|_| rng.random_bool(0.6)),
             self.set,
@@ -153,6 +153,6 @@ fn clocks(rng: &mut Pcg64) -> Clocks {
 }
 
 #[test]
-fn random_clocks_are_judged_by_comparing_all_writes() {
+fn random_clocks_are_checked_by_comparing_all_writes() {
     agree(&CausalReverse, clocks, oracle, Witness::Alone);
 }

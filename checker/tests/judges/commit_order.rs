@@ -1,5 +1,5 @@
-use crate::agreement::{check, told};
-use crate::scene::{Object, operations, play};
+use crate::agreement::{check, format_history};
+use crate::simulation::{Object, operations, simulate};
 use checker::history::Operation;
 use checker::{History, Key, Mop, Op, Ret, Seen, Validity, Value, checkers_for, formats};
 use rand::{RngExt, SeedableRng};
@@ -16,7 +16,7 @@ struct Stale {
 }
 
 impl Object for Stale {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let ops = (0..rng.random_range(1..4)).map(|_| {
             self.written += 1;
             let (key, value) = (Key::Int(rng.random_range(0..2)), self.written.into());
@@ -131,21 +131,21 @@ fn has_order<'a>(level: &str, done: &[Committed<'a>], left: &[Operation<'a>]) ->
         })
 }
 
-fn judged(level: &str, history: &History) -> checker::Verdict {
+fn checked(level: &str, history: &History) -> checker::Verdict {
     let checkers = checkers_for(&format!("rw-register=session-{level}")).unwrap();
     check(&*checkers[1], history)
 }
 
 #[test]
-fn random_sessions_are_judged_by_trying_all_commit_orders() {
+fn random_sessions_are_checked_by_trying_all_commit_orders() {
     // Count the histories by the number of levels that they satisfy.
     let mut counts = [0; 4];
     for seed in 0..crate::cases::cases(4_000) {
-        let history = play(&mut Pcg64::seed_from_u64(seed), 7, &mut Stale::default());
+        let history = simulate(&mut Pcg64::seed_from_u64(seed), 7, &mut Stale::default());
         let mut all = operations(&history);
         all.retain(|one| one.failure().is_none());
         let kept = LEVELS.iter().filter(|level| {
-            let (verdict, right) = (judged(level, &history), has_order(level, &[], &all));
+            let (verdict, right) = (checked(level, &history), has_order(level, &[], &all));
             let expected = if right {
                 Validity::Valid
             } else {
@@ -156,7 +156,7 @@ fn random_sessions_are_judged_by_trying_all_commit_orders() {
                 expected,
                 "seed {seed}, {level}: {}\n{}",
                 verdict.reason,
-                told(&history)
+                format_history(&history)
             );
             right
         });
@@ -171,9 +171,9 @@ fn two_sessions_that_each_end_with_the_other_s_write_have_no_commit_order() {
     let history = formats::read(text.as_bytes(), "h", Default::default())
         .unwrap()
         .history;
-    assert_eq!(judged("read-committed", &history).valid, Validity::Valid);
+    assert_eq!(checked("read-committed", &history).valid, Validity::Valid);
     assert_eq!(
-        judged("causal", &history).reason,
+        checked("causal", &history).reason,
         "not session-causal: no commit order: \
          T4 read 2 in 7 from T1 having seen T0, which wrote 1 there, so T0 is before T1; \
          T5 read 1 in 7 from T0 having seen T1, which wrote 2 there, so T1 is before T0"
@@ -181,14 +181,14 @@ fn two_sessions_that_each_end_with_the_other_s_write_have_no_commit_order() {
 }
 
 #[test]
-fn a_read_that_is_not_repeated_is_told_by_itself() {
+fn a_non_repeatable_read_is_explained_by_its_own_transaction() {
     let text = "w 7 1\n=====\nw 7 2\n=====\nr 7 1\nr 7 2\n";
     let history = formats::read(text.as_bytes(), "h", Default::default())
         .unwrap()
         .history;
-    assert_eq!(judged("read-committed", &history).valid, Validity::Valid);
+    assert_eq!(checked("read-committed", &history).valid, Validity::Valid);
     assert_eq!(
-        judged("read-atomic", &history).reason,
+        checked("read-atomic", &history).reason,
         "not session-read-atomic: no commit order: \
          T2 read 2 in 7 from T1 having seen T0, which wrote 1 there, so T0 is before T1; \
          T2 read 1 in 7 from T0 having seen T1, which wrote 2 there, so T1 is before T0"

@@ -1,6 +1,6 @@
 //! Tests the `g-counter` and `pn-counter` models.
 
-use crate::scene::{Object, before, operations, play};
+use crate::simulation::{Object, before, operations, simulate};
 use checker::Validity::{self, Invalid, Unknown, Valid};
 use checker::{Budget, History, Op, Phase, Ret, Value, Verdict, check_all, checkers_for, formats};
 use rand::seq::IndexedRandom;
@@ -76,7 +76,7 @@ struct Lagging {
 }
 
 impl Object for Lagging {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let key = 1.into();
         self.remaining = self.remaining.saturating_sub(1);
         if self.remaining > 0 && rng.random_bool(0.7) {
@@ -154,7 +154,7 @@ fn a_corrupted_read_gets_the_verdict_of_the_reference() {
             remaining: rng.random_range(2..10),
         };
         let length = rng.random_range(4..24);
-        let mut history = play(&mut rng, length, &mut counter);
+        let mut history = simulate(&mut rng, length, &mut counter);
         assert_eq!(
             check("pn-counter", &history).valid,
             reference(&history),

@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, before, operations};
+use crate::simulation::{Object, before, operations};
 use checker::counter_bounds::CounterBounds;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -26,7 +26,7 @@ struct Leaky {
 }
 
 impl Object for Leaky {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         if rng.random_bool(0.5) {
             read()
         } else {
@@ -84,7 +84,7 @@ fn oracle(history: &History) -> Validity {
 }
 
 #[test]
-fn random_counters_are_judged_by_the_definition() {
+fn random_counters_are_checked_by_the_definition() {
     agree(
         &CounterBounds,
         |rng| Leaky {

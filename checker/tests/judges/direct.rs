@@ -9,7 +9,7 @@ use rand_pcg::Pcg64;
 use std::io::{BufReader, Cursor, Read};
 
 #[test]
-fn a_table_of_sessions_is_judged_as_its_history() {
+fn a_session_table_gets_the_same_verdict_as_its_history() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut counts = [0; 3];
     for seed in 0..crate::cases::cases(600) {
@@ -102,9 +102,9 @@ fn streamed(input: impl Read + Send + 'static, model: &str) -> Result<Judged, St
 
 #[test]
 fn a_stream_is_valid_only_if_all_of_it_was_understood() {
-    let judged = streamed(registers(None), "cas-register").unwrap();
+    let checked = streamed(registers(None), "cas-register").unwrap();
     assert_eq!(
-        (judged.events, judged.verdicts["linearizable"].valid),
+        (checked.events, checked.verdicts["linearizable"].valid),
         (8_000, Validity::Valid)
     );
     let with = |end: &'static str| streamed(registers(None).chain(end.as_bytes()), "cas-register");
@@ -129,10 +129,10 @@ fn a_stream_is_valid_only_if_all_of_it_was_understood() {
 #[test]
 fn a_violation_ends_a_stream_that_stays_open() {
     let (open, _writer) = std::io::pipe().unwrap();
-    let judged = streamed(
+    let checked = streamed(
         registers(Some(Planted::StaleRead)).chain(open),
         "cas-register",
     )
     .unwrap();
-    assert_eq!(judged.verdicts["linearizable"].valid, Validity::Invalid);
+    assert_eq!(checked.verdicts["linearizable"].valid, Validity::Invalid);
 }

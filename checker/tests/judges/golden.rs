@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The details that are printed if a verdict has them.
-const SHOWN: [&str; 19] = [
+const SHOWN_DETAILS: [&str; 19] = [
     "operations",
     "possible",
     "linearized",
@@ -41,7 +41,7 @@ const SELF_EVIDENT: [&str; 6] = [
     "unique-ids",
 ];
 
-fn judge(model: &str, script: &str) -> String {
+fn check_script(model: &str, script: &str) -> String {
     let history = notation::history(script);
     let checkers = checkers_for(model).unwrap();
     let mut verdicts = String::new();
@@ -60,10 +60,10 @@ fn judge(model: &str, script: &str) -> String {
             }
             None => {}
         }
-        for figure in SHOWN.iter().filter(|_| name != "stats") {
-            match verdict.details.get(*figure) {
+        for detail in SHOWN_DETAILS.iter().filter(|_| name != "stats") {
+            match verdict.details.get(*detail) {
                 Some(value) if *value != json!(0) && *value != json!(0.0) => {
-                    writeln!(verdicts, "  {figure}: {value}").unwrap();
+                    writeln!(verdicts, "  {detail}: {value}").unwrap();
                 }
                 _ => {}
             }
@@ -79,21 +79,21 @@ fn judge(model: &str, script: &str) -> String {
 }
 
 /// Returns the script with the actual verdicts filled in.
-fn judged(text: &str) -> String {
-    let (mut judged, mut lines) = (Vec::new(), Vec::new());
+fn with_verdicts(text: &str) -> String {
+    let (mut with_verdicts, mut lines) = (Vec::new(), Vec::new());
     for part in text.split("===\n") {
         let (script, _) = part.split_once("---\n").expect("a history ends with ---");
         lines.extend(script.lines().filter(|line| !line.starts_with('#')));
-        let verdicts = judge(lines[0], &lines[1..].join("\n"));
-        judged.push(format!("{script}---\n{verdicts}"));
+        let verdicts = check_script(lines[0], &lines[1..].join("\n"));
+        with_verdicts.push(format!("{script}---\n{verdicts}"));
     }
-    judged.join("===\n")
+    with_verdicts.join("===\n")
 }
 
 #[test]
 fn every_golden_history_gets_its_verdict() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
-    let mut scripts: Vec<PathBuf> = fs::read_dir(folder)
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
+    let mut scripts: Vec<PathBuf> = fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
@@ -103,12 +103,16 @@ fn every_golden_history_gets_its_verdict() {
     let mut wrong = String::new();
     for path in scripts {
         let expected = fs::read_to_string(&path).unwrap();
-        let judged = judged(&expected);
+        let with_verdicts = with_verdicts(&expected);
         if std::env::var_os("UPDATE").is_some() {
-            fs::write(&path, judged).unwrap();
-        } else if judged != expected {
+            fs::write(&path, with_verdicts).unwrap();
+        } else if with_verdicts != expected {
             let name = path.file_name().unwrap().to_string_lossy();
-            writeln!(wrong, "{name}\nexpected:\n{expected}found:\n{judged}").unwrap();
+            writeln!(
+                wrong,
+                "{name}\nexpected:\n{expected}found:\n{with_verdicts}"
+            )
+            .unwrap();
         }
     }
     assert!(wrong.is_empty(), "{wrong}");

@@ -60,7 +60,7 @@ fn expect(expected: Validity, model: &str, events: &str) {
 }
 
 #[test]
-fn a_read_without_an_answer_changes_no_verdict() {
+fn a_read_without_a_result_changes_no_verdict() {
     for end in ["", "; 9 fail read null", "; 9 info read null"] {
         for (model, f) in [
             ("set", "add"),
@@ -84,7 +84,7 @@ fn a_read_without_an_answer_changes_no_verdict() {
 }
 
 #[test]
-fn each_independent_key_is_of_its_own_kind() {
+fn each_independent_key_has_its_own_type() {
     let set = "0 invoke add [1,7]; 0 ok add [1,7]; 0 invoke read [1,null]; 0 ok read [1,[7]]; 8 invoke read [2,null]";
     expect(Valid, "set-full", set);
     let register = "0 invoke write [3,7]; 0 ok write [3,7]; 0 invoke read [3,null]; 0 ok read [3,7]; 9 invoke read [3,null]";
@@ -103,7 +103,7 @@ fn each_independent_key_is_of_its_own_kind() {
 }
 
 #[test]
-fn a_list_that_is_read_as_nil_is_empty_and_no_note_says_otherwise() {
+fn a_nil_read_of_a_list_is_empty_and_causes_no_warning() {
     let nil = "0 invoke read null; 0 ok read null";
     let added = "0 invoke add 3; 0 ok add 3; 0 invoke read null; 0 ok read [3]";
     expect(Valid, "set-full", &format!("{nil}; {added}"));
@@ -123,7 +123,7 @@ fn a_list_that_is_read_as_nil_is_empty_and_no_note_says_otherwise() {
 }
 
 #[test]
-fn a_long_fork_is_found_in_the_words_of_its_workload() {
+fn a_long_fork_is_found_in_the_format_of_its_workload() {
     let events = r#"0 invoke write [["w",5,1]]; 0 ok write [["w",5,1]]; 1 invoke write [["w",6,1]]; 1 ok write [["w",6,1]];
         2 invoke read [["r",5,null],["r",6,null]]; 2 ok read [["r",5,1],["r",6,null]];
         3 invoke read [["r",6,null],["r",5,null]]; 3 ok read [["r",6,1],["r",5,null]]"#;
@@ -133,7 +133,7 @@ fn a_long_fork_is_found_in_the_words_of_its_workload() {
 }
 
 #[test]
-fn a_process_may_go_on_after_a_timeout_and_learn_what_it_wrote() {
+fn a_process_may_continue_after_a_timeout_and_supply_its_value_on_completion() {
     expect(
         Valid,
         "register",
@@ -142,7 +142,7 @@ fn a_process_may_go_on_after_a_timeout_and_learn_what_it_wrote() {
 }
 
 #[test]
-fn a_line_that_looks_like_an_operation_is_read_or_named() {
+fn a_line_that_looks_like_an_operation_is_parsed_or_reported() {
     let error =
         read("INFO jepsen.util - Relax\nINFO jepsen.util - n4 2 :invoke :write 1\n").unwrap_err();
     assert!(
@@ -170,7 +170,7 @@ fn timed(events: &[(usize, u64)]) -> [Result<Reading, String>; 2] {
 }
 
 #[test]
-fn threads_that_write_late_and_clocks_set_back_are_told_from_joined_logs() {
+fn delayed_threads_and_clock_resets_are_distinguished_from_concatenated_logs() {
     for crossed in timed(&[(0, 6), (1, 1), (0, 12), (1, 7), (1, 13), (1, 14)]) {
         assert!(crossed.unwrap().notes.is_empty());
     }

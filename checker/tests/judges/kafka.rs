@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, before, operations};
+use crate::simulation::{Object, before, operations};
 use checker::kafka::Kafka;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -13,7 +13,7 @@ struct Flawed {
 }
 
 impl Object for Flawed {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         self.sent += 1;
         if rng.random_bool(0.35) {
             Op::Send {
@@ -64,21 +64,21 @@ impl Object for Flawed {
 /// Builds the only log that could explain all results, and replays the polls against it.
 fn oracle(history: &History) -> Validity {
     let all = operations(history);
-    let (mut told, mut polls, mut acknowledged) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut reported, mut polls, mut acknowledged) = (Vec::new(), Vec::new(), Vec::new());
     for one in &all {
         match (one.op(), one.ret()) {
             (Op::Send { value, .. }, Some(Ret::Value(Value::Int(offset)))) => {
-                told.push(((Key::Int(*offset), Value::Int(*value)), one));
-                acknowledged.extend(told.last().cloned());
+                reported.push(((Key::Int(*offset), Value::Int(*value)), one));
+                acknowledged.extend(reported.last().cloned());
             }
             (Op::Poll { from, .. }, Some(Ret::Map(records))) => {
-                told.extend(records.iter().map(|record| (record.clone(), one)));
+                reported.extend(records.iter().map(|record| (record.clone(), one)));
                 polls.push((Key::Int(*from), records, one));
             }
             _ => {}
         }
     }
-    let mut log: Vec<_> = told.iter().map(|(record, _)| record.clone()).collect();
+    let mut log: Vec<_> = reported.iter().map(|(record, _)| record.clone()).collect();
     log.sort();
     log.dedup();
     let is_a_log = log.iter().all(|(offset, held)| {
@@ -87,7 +87,7 @@ fn oracle(history: &History) -> Validity {
             .find(|one| matches!(one.op(), Op::Send { value, .. } if Value::Int(*value) == *held));
         send.is_some_and(|send| {
             send.failure().is_none()
-                && told.iter().all(|((at, other), by)| {
+                && reported.iter().all(|((at, other), by)| {
                     (at == offset) == (other == held) && (at < offset || !before(by, send))
                 })
         })
@@ -98,7 +98,7 @@ fn oracle(history: &History) -> Validity {
     let ends_early = polls.last().is_some_and(|(from, records, last)| {
         records.is_empty()
             && acknowledged.iter().all(|(_, send)| before(send, last))
-            && told
+            && reported
                 .iter()
                 .any(|((at, _), by)| at >= from && before(by, last))
     });
@@ -116,7 +116,7 @@ fn oracle(history: &History) -> Validity {
 }
 
 #[test]
-fn random_logs_are_judged_by_building_the_log() {
+fn random_logs_are_checked_by_building_the_log() {
     let log = |rng: &mut Pcg64| Flawed {
         records: Vec::new(),
         sent: 0,

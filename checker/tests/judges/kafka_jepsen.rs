@@ -147,7 +147,7 @@ fn the_polls_of_an_aborted_transaction_may_be_repeated_and_must_be_right() {
 }
 
 #[test]
-fn a_record_that_nobody_polls_is_lost_only_if_the_polls_went_past_it() {
+fn an_unpolled_record_is_lost_only_if_the_polls_went_past_it() {
     let with = |steps: &[&str]| format!("{SENT}; {}", steps.join(";"));
     let (assign, some) = ("1 assign [1] => ok [1]", &poll(1, "[0 7] [1 8]"));
     let empty = "1 poll [[:poll]] => ok [[:poll {}]]";

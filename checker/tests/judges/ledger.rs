@@ -1,5 +1,5 @@
-use crate::agreement::{check, told};
-use crate::scene::{Object, linearizable, operations, play};
+use crate::agreement::{check, format_history};
+use crate::simulation::{Object, linearizable, operations, simulate};
 use checker::ledger::Ledger;
 use checker::{Op, Ret, Validity};
 use rand::{RngExt, SeedableRng};
@@ -14,7 +14,7 @@ struct Flawed {
 }
 
 impl Object for Flawed {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         self.asked += 1;
         let (key, value) = (1.into(), self.asked);
         if self.asked <= 5 && rng.random_bool(0.7) {
@@ -50,12 +50,12 @@ fn step(items: &mut Vec<i64>, op: &Op) -> Ret {
 }
 
 #[test]
-fn random_ledgers_are_judged_by_trying_all_orders() {
+fn random_ledgers_are_checked_by_trying_all_orders() {
     let mut counts = [0; 3];
     for seed in 0..10_000 {
         let mut rng = Pcg64::seed_from_u64(seed);
         let length = rng.random_range(6..11);
-        let history = play(&mut rng, length, &mut Flawed::default());
+        let history = simulate(&mut rng, length, &mut Flawed::default());
         let verdict = check(&Ledger::new(), &history);
         let wrong = if linearizable(&operations(&history), &Vec::new(), step) {
             Validity::Invalid
@@ -67,7 +67,7 @@ fn random_ledgers_are_judged_by_trying_all_orders() {
             wrong,
             "seed {seed}: {}\n{}",
             verdict.reason,
-            told(&history)
+            format_history(&history)
         );
         counts[verdict.valid as usize] += 1;
     }

@@ -32,7 +32,7 @@ fn everything(rounds: i64) -> checker::History {
 }
 
 #[test]
-fn without_time_or_memory_every_checker_is_unknown_and_says_why() {
+fn an_exhausted_budget_makes_every_checker_unknown_with_a_reason() {
     let history = everything(50);
     let checkers = checkers_for(MODELS).unwrap();
     let no_time = Budget {
@@ -55,7 +55,7 @@ fn without_time_or_memory_every_checker_is_unknown_and_says_why() {
 }
 
 #[test]
-fn a_history_of_320_000_events_is_judged_by_all_within_the_default_budget() {
+fn all_checkers_finish_320_000_events_within_the_default_budget() {
     let history = everything(20_000);
     let checkers = checkers_for(MODELS).unwrap();
     for (name, verdict) in check_all(&history, &checkers, Budget::default()) {

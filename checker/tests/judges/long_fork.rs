@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, operations};
+use crate::simulation::{Object, operations};
 use checker::long_fork::LongFork;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -30,7 +30,7 @@ struct Sites {
 }
 
 impl Object for Sites {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         match self.unwritten.pop().filter(|_| rng.random_bool(0.6)) {
             Some(key) => write(key),
             None => match rng.random_range(0..self.groups) {
@@ -120,7 +120,7 @@ fn oracle(history: &History) -> Validity {
 }
 
 #[test]
-fn random_sites_are_judged_by_comparing_all_reads() {
+fn random_sites_are_checked_by_comparing_all_reads() {
     agree(
         &LongFork,
         |rng| Sites {

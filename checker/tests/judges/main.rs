@@ -28,9 +28,9 @@ mod long_fork;
 mod monotonic;
 #[path = "../notation/mod.rs"]
 mod notation;
-mod scene;
 mod set_full;
 mod shapes;
+mod simulation;
 mod subscriptions;
 mod timestamped;
 mod together;

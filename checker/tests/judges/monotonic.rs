@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, before, operations};
+use crate::simulation::{Object, before, operations};
 use checker::monotonic::Monotonic;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -19,7 +19,7 @@ struct Clock {
 }
 
 impl Object for Clock {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         read(rng.random_range(0..2))
     }
 
@@ -64,13 +64,13 @@ fn clock(rng: &mut Pcg64) -> Clock {
 }
 
 #[test]
-fn random_clocks_are_judged_by_the_definition() {
+fn random_clocks_are_checked_by_the_definition() {
     let oracle = |history: &History| oracle(history, false);
     agree(&Monotonic::new(), clock, oracle, Witness::Alone);
 }
 
 #[test]
-fn random_clocks_are_judged_by_the_definition_for_each_process() {
+fn random_clocks_are_checked_by_the_definition_for_each_process() {
     let oracle = |history: &History| oracle(history, true);
     agree(
         &Monotonic::new().per_process(),
@@ -87,7 +87,7 @@ struct Dashboard {
 }
 
 impl Object for Dashboard {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let first = rng.random_range(0..3);
         let keys = (first..3).map(checker::Key::Int);
         Op::ReadAll {

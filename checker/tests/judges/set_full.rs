@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, before, operations};
+use crate::simulation::{Object, before, operations};
 use checker::set_full::SetFull;
 use checker::{History, Op, Ret, Validity};
 use rand::RngExt;
@@ -24,7 +24,7 @@ struct Flawed {
 }
 
 impl Object for Flawed {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         match rng.random_range(0..5) {
             0..=1 => {
                 self.next += 1;
@@ -132,7 +132,7 @@ fn oracle(history: &History, linearizable: bool) -> Validity {
 }
 
 #[test]
-fn random_sets_are_judged_by_the_definition() {
+fn random_sets_are_checked_by_the_definition() {
     agree(
         &SetFull::new(),
         flawed,
@@ -142,7 +142,7 @@ fn random_sets_are_judged_by_the_definition() {
 }
 
 #[test]
-fn random_sets_that_promise_linearizability_are_judged_by_the_definition() {
+fn random_sets_that_promise_linearizability_are_checked_by_the_definition() {
     agree(
         &SetFull::new().linearizable(),
         flawed,

@@ -115,7 +115,7 @@ fn a_stream_reads_values_as_a_whole_file_does() {
         let right = rounds.join(";");
         for (operations, expected) in [(format!("{right}; {wrong}"), "invalid"), (right, "valid")] {
             let input = Cursor::new(edn(&operations));
-            let judged = check_stream(
+            let checked = check_stream(
                 input,
                 "h",
                 Options::default(),
@@ -123,7 +123,7 @@ fn a_stream_reads_values_as_a_whole_file_does() {
                 Budget::default(),
                 |_| {},
             );
-            let outcome = summary(judged.unwrap().verdicts);
+            let outcome = summary(checked.unwrap().verdicts);
             assert!(outcome.starts_with(expected), "{model}: {outcome}");
         }
     }
@@ -149,7 +149,7 @@ fn an_explanation_shows_elements_as_they_were_written() {
 }
 
 #[test]
-fn the_content_of_a_table_or_log_counts_before_the_name() {
+fn the_content_of_a_log_takes_precedence_over_its_file_name() {
     for head in [
         "0\t:invoke\t:read\tnil\n",
         ":nemesis\t:info\t:start\tnil\n",
@@ -194,7 +194,7 @@ fn messages_do_not_repeat_long_input() {
 }
 
 #[test]
-fn results_of_a_named_client_do_not_pass_for_faults() {
+fn results_of_a_named_client_are_not_mistaken_for_faults() {
     let text = edn("write 1; read => 2").replace(":process 1", ":process :reader");
     assert!(
         history(text.as_bytes(), "register")

@@ -1,5 +1,5 @@
-use crate::agreement::{check, told};
-use crate::scene::{Object, before, operations, play};
+use crate::agreement::{check, format_history};
+use crate::simulation::{Object, before, operations, simulate};
 use checker::history::Operation;
 use checker::subscriptions::Subscriptions;
 use checker::{History, Key, Op, Ret, Validity, Value};
@@ -18,7 +18,7 @@ struct Flawed {
 }
 
 impl Object for Flawed {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let key = 1.into();
         if self.published == 4 || rng.random_bool(0.5) {
             return Op::Watch {
@@ -127,10 +127,10 @@ fn is_explained(history: &History) -> bool {
 }
 
 #[test]
-fn random_streams_are_judged_by_trying_all_orders() {
+fn random_streams_are_checked_by_trying_all_orders() {
     let mut counts = [0; 3];
     for seed in 0..crate::cases::cases(10_000) {
-        let history = play(&mut Pcg64::seed_from_u64(seed), 10, &mut Flawed::default());
+        let history = simulate(&mut Pcg64::seed_from_u64(seed), 10, &mut Flawed::default());
         let verdict = check(&Subscriptions, &history);
         let wrong = if is_explained(&history) {
             Validity::Invalid
@@ -142,7 +142,7 @@ fn random_streams_are_judged_by_trying_all_orders() {
             wrong,
             "seed {seed}: {}\n{}",
             verdict.reason,
-            told(&history)
+            format_history(&history)
         );
         counts[verdict.valid as usize] += 1;
     }

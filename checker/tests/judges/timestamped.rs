@@ -1,6 +1,6 @@
-use crate::agreement::{check, told};
+use crate::agreement::{check, format_history};
 use crate::commit_order::{left_in, steps};
-use crate::scene::{Object, before, operations, play};
+use crate::simulation::{Object, before, operations, simulate};
 use crate::variants::validity;
 use checker::history::Operation;
 use checker::timestamped::{COMMIT, START, Timestamped};
@@ -13,7 +13,7 @@ use rand_pcg::Pcg64;
 struct Store(Vec<(i64, Key, Value)>, i64);
 
 impl Object for Store {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let steps = (0..rng.random_range(1..4)).map(|_| {
             match (Key::Int(rng.random_range(0..3)), rng.random_range(-4..4)) {
                 (key, value @ 0..) => Mop::Write {
@@ -97,11 +97,11 @@ fn holds(level: Timestamped, history: &History) -> bool {
 }
 
 #[test]
-fn random_transactions_are_judged_by_comparing_all_timestamps() {
+fn random_transactions_are_checked_by_comparing_all_timestamps() {
     for level in [Timestamped::Serializable, Timestamped::SnapshotIsolation] {
         let mut counts = [0; 3];
         for seed in 0..crate::cases::cases(2_000) {
-            let history = play(&mut Pcg64::seed_from_u64(seed), 8, &mut Store::default());
+            let history = simulate(&mut Pcg64::seed_from_u64(seed), 8, &mut Store::default());
             let verdict = check(&level, &history);
             let expected = validity(holds(level, &history), true);
             let may_doubt = expected == Validity::Invalid
@@ -111,7 +111,7 @@ fn random_transactions_are_judged_by_comparing_all_timestamps() {
             assert!(
                 agrees,
                 "seed {seed}, {level:?}: {verdict:?}\n{}",
-                told(&history)
+                format_history(&history)
             );
             counts[verdict.valid as usize] += 1;
         }

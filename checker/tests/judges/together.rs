@@ -16,7 +16,7 @@ impl Checker for Broken {
 }
 
 #[test]
-fn a_checker_that_panics_is_unknown_and_spoils_nothing() {
+fn a_panicking_checker_is_unknown_and_does_not_affect_the_others() {
     let checkers: Vec<Box<dyn Checker>> = vec![Box::new(Broken), Box::new(Stats), Box::new(Broken)];
     let verdicts = check_all(&History::default(), &checkers, Budget::default());
     let names: Vec<&str> = verdicts.keys().map(String::as_str).collect();
@@ -29,7 +29,7 @@ fn a_checker_that_panics_is_unknown_and_spoils_nothing() {
     assert_eq!(verdicts["stats"].reason, "the history has no operations");
 }
 
-fn judged(history: &History, model: &str) -> (Validity, String) {
+fn checked(history: &History, model: &str) -> (Validity, String) {
     let mut verdicts = check_all(history, &checkers_for(model).unwrap(), Budget::default());
     verdicts.remove("stats");
     let worst = verdicts.into_values().max_by_key(|verdict| verdict.valid);
@@ -37,63 +37,63 @@ fn judged(history: &History, model: &str) -> (Validity, String) {
 }
 
 #[test]
-fn an_operation_that_nobody_looks_at_makes_the_verdict_unknown() {
+fn an_unchecked_operation_makes_the_verdict_unknown() {
     let history = notation::history("0 0 write 3 7\n2 0 read 3 = 7\n4 1 enqueue 4 9");
     for model in ["register", "causal", "rw-register", "monotonic", "session"] {
-        let (valid, reason) = judged(&history, model);
+        let (valid, reason) = checked(&history, model);
         assert_eq!(valid, Validity::Unknown, "{model}");
         assert_eq!(
             reason,
             "the enqueue at index 4 is not checked by this model"
         );
     }
-    assert_eq!(judged(&history, "register+fifo-queue").0, Validity::Valid);
+    assert_eq!(checked(&history, "register+fifo-queue").0, Validity::Valid);
 }
 
 #[test]
 fn registers_and_lists_in_one_history_need_both_models() {
     let both = notation::history("0 0 append 1 5\n2 0 list 1 = 5\n4 0 write 2 6\n6 0 txn 2 = 6");
     for model in ["list-append", "rw-register", "causal"] {
-        assert_eq!(judged(&both, model).0, Validity::Unknown, "{model}");
+        assert_eq!(checked(&both, model).0, Validity::Unknown, "{model}");
     }
-    assert_eq!(judged(&both, "list-append+rw-register").0, Validity::Valid);
+    assert_eq!(checked(&both, "list-append+rw-register").0, Validity::Valid);
     // Nil is the initial value of both registers and lists, but only the list model covers the append.
     let lost = notation::history("0 0 append 1 5\n2 0 txn 1 = -");
-    assert_eq!(judged(&lost, "rw-register").0, Validity::Unknown);
-    assert_eq!(judged(&lost, "causal").0, Validity::Unknown);
-    assert_eq!(judged(&lost, "list-append").0, Validity::Invalid);
+    assert_eq!(checked(&lost, "rw-register").0, Validity::Unknown);
+    assert_eq!(checked(&lost, "causal").0, Validity::Unknown);
+    assert_eq!(checked(&lost, "list-append").0, Validity::Invalid);
 }
 
 #[test]
-fn where_no_time_is_told_between_processes_nothing_rests_on_it() {
+fn a_real_time_violation_is_unknown_in_a_sessions_only_history() {
     let mut stale = notation::history("0 0 write 3 1\n2 1 write 3 2\n4 2 read 3 = 1");
-    assert_eq!(judged(&stale, "register").0, Validity::Invalid);
+    assert_eq!(checked(&stale, "register").0, Validity::Invalid);
     stale.sessions_only = true;
-    let (valid, reason) = judged(&stale, "register");
+    let (valid, reason) = checked(&stale, "register");
     assert_eq!(valid, Validity::Unknown);
     assert!(
         reason.starts_with("the history has no real-time order"),
         "{reason}"
     );
-    assert_eq!(judged(&stale, "sequential:register").0, Validity::Valid);
+    assert_eq!(checked(&stale, "sequential:register").0, Validity::Valid);
 }
 
 #[test]
-fn an_object_that_a_checker_takes_for_another_kind_is_not_looked_at() {
+fn an_object_of_another_type_counts_as_unchecked() {
     let set = "0 0 add 1 5\n2 0 list 1 = 5\n4 0 add 2 6\n6 0 read 2 = -";
     assert_eq!(
-        judged(&notation::history(set), "register+set-full").0,
+        checked(&notation::history(set), "register+set-full").0,
         Validity::Unknown
     );
     let counter = "2 0 read 1 = -\n4 0 write 2 6\n6 0 read 2 = 6\n8 0 add 2 1";
     assert_eq!(
-        judged(&notation::history(counter), "register+counter-bounds").0,
+        checked(&notation::history(counter), "register+counter-bounds").0,
         Validity::Unknown
     );
 }
 
 #[test]
-fn a_read_without_an_answer_hides_no_object() {
+fn a_read_without_a_result_does_not_exclude_its_object() {
     for (model, text) in [
         (
             "set-full",
@@ -105,7 +105,7 @@ fn a_read_without_an_answer_hides_no_object() {
         ),
     ] {
         assert_eq!(
-            judged(&notation::history(text), model).0,
+            checked(&notation::history(text), model).0,
             Validity::Invalid,
             "{model}"
         );

@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, operations};
+use crate::simulation::{Object, operations};
 use checker::history::Operation;
 use checker::total_queue::TotalQueue;
 use checker::{History, Op, Ret, Validity, Value};
@@ -33,7 +33,7 @@ struct Lossy {
 }
 
 impl Object for Lossy {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         if rng.random_bool(0.45) {
             enqueue(rng.random_range(0..self.values))
         } else {
@@ -133,7 +133,7 @@ pub fn oracle(history: &History) -> Validity {
 }
 
 #[test]
-fn random_queues_are_judged_by_trying_all_pairings() {
+fn random_queues_are_checked_by_trying_all_pairings() {
     agree(
         &TotalQueue,
         |rng| Lossy {

@@ -1,6 +1,6 @@
 use crate::agreement::check;
 use crate::notation;
-use crate::scene::{linearizable, operations};
+use crate::simulation::{linearizable, operations};
 use checker::transfers::Transfers;
 use checker::{Key, Op, Ret, Validity};
 use rand::seq::SliceRandom;
@@ -52,7 +52,7 @@ fn random(rng: &mut Pcg64, rounds: usize) -> String {
 }
 
 #[test]
-fn random_transfers_are_judged_by_trying_all_orders() {
+fn random_transfers_are_checked_by_trying_all_orders() {
     let mut counts = [0; 3];
     for seed in 0..crate::cases::cases(2_000) {
         let rounds = 1 + seed as usize % 2;
@@ -76,7 +76,7 @@ fn random_transfers_are_judged_by_trying_all_orders() {
 }
 
 #[test]
-fn accounts_that_nobody_opened_are_judged_by_their_total_alone() {
+fn unopened_accounts_are_checked_only_by_their_total() {
     let history = notation::history("0 0 transfer 0 1 5\n2 0 read 0 = 25\n4 0 read 1 = 35");
     let valid = |checker: Transfers| check(&checker, &history).valid;
     assert_eq!(valid(Transfers::new()), Validity::Unknown);
@@ -85,7 +85,7 @@ fn accounts_that_nobody_opened_are_judged_by_their_total_alone() {
 }
 
 #[test]
-fn an_account_that_is_gone_in_the_end_is_missed() {
+fn an_account_that_disappears_is_a_violation() {
     let rest = "6 0 transfer 0 1 5\n8 0 read 0 = 195\n10 0 read 1 = 205\n12 0 read 2 = 200\n14 0 read 2 = -";
     let history = notation::history(&format!("{OPENED}{rest}"));
     assert_eq!(check(&Transfers::new(), &history).valid, Validity::Invalid);

@@ -1,5 +1,5 @@
 use crate::agreement::{Witness, agree};
-use crate::scene::{Object, operations};
+use crate::simulation::{Object, operations};
 use checker::unique_ids::UniqueIds;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -14,7 +14,7 @@ struct Ids {
 }
 
 impl Object for Ids {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         generate(rng.random_range(0..2))
     }
 
@@ -29,19 +29,21 @@ fn oracle(history: &History) -> Validity {
         .iter()
         .filter_map(|o| Some((o.op(), o.ret()?)))
         .collect();
-    match given
+    if given
         .iter()
         .enumerate()
         .any(|(i, id)| given[..i].contains(id))
     {
-        true => Validity::Invalid,
-        false if given.is_empty() => Validity::Unknown,
-        false => Validity::Valid,
+        Validity::Invalid
+    } else if given.is_empty() {
+        Validity::Unknown
+    } else {
+        Validity::Valid
     }
 }
 
 #[test]
-fn random_ids_are_judged_by_the_definition() {
+fn random_ids_are_checked_by_the_definition() {
     agree(
         &UniqueIds,
         |rng| Ids {

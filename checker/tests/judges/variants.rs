@@ -2,7 +2,7 @@
 //! values, and parsing these workloads and Kafka logs from files.
 
 use crate::agreement::{Witness, agree, check};
-use crate::scene::{Object, before, linearizable, operations};
+use crate::simulation::{Object, before, linearizable, operations};
 use checker::history::Operation;
 use checker::{Checker, History, Key, Op, Ret, Validity, Value, checkers_for};
 use rand::RngExt;
@@ -16,7 +16,7 @@ struct Numbers(
 );
 
 impl Object for Numbers {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op {
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         self.1(rng)
     }
 
@@ -59,8 +59,8 @@ fn collection(held: &mut Vec<i64>, op: &Op) -> Ret {
 }
 
 #[test]
-fn random_broadcasts_are_judged_by_comparing_each_read_with_each_message() {
-    let ask = |rng: &mut Pcg64| {
+fn random_broadcasts_are_checked_by_comparing_each_read_with_each_message() {
+    let next_op = |rng: &mut Pcg64| {
         if rng.random_bool(0.3) {
             Op::Add {
                 key: KEY,
@@ -102,7 +102,7 @@ fn random_broadcasts_are_judged_by_comparing_each_read_with_each_message() {
     };
     agree(
         &*model("broadcast"),
-        |_| Numbers(vec![], ask, collection),
+        |_| Numbers(vec![], next_op, collection),
         oracle,
         Witness::Alone,
     );
@@ -110,7 +110,7 @@ fn random_broadcasts_are_judged_by_comparing_each_read_with_each_message() {
 
 #[test]
 fn a_queue_that_may_repeat_is_a_total_queue_without_the_repeats() {
-    let ask = |rng: &mut Pcg64| {
+    let next_op = |rng: &mut Pcg64| {
         if rng.random_bool(0.4) {
             Op::Enqueue {
                 key: KEY,
@@ -132,15 +132,15 @@ fn a_queue_that_may_repeat_is_a_total_queue_without_the_repeats() {
     };
     agree(
         &*model("total-queue=at-least-once"),
-        |_| Numbers(vec![], ask, collection),
+        |_| Numbers(vec![], next_op, collection),
         oracle,
         Witness::InContext,
     );
 }
 
 #[test]
-fn random_inserts_are_judged_by_comparing_all_pairs() {
-    let ask = |rng: &mut Pcg64| Op::Cas {
+fn random_inserts_are_checked_by_comparing_all_pairs() {
+    let next_op = |rng: &mut Pcg64| Op::Cas {
         key: Key::Int(rng.random_range(0..30)),
         from: Value::Nil,
         to: 1.into(),
@@ -156,15 +156,15 @@ fn random_inserts_are_judged_by_comparing_all_pairs() {
     };
     agree(
         &*model("adya-g2"),
-        |_| Numbers(vec![], ask, collection),
+        |_| Numbers(vec![], next_op, collection),
         oracle,
         Witness::Alone,
     );
 }
 
 #[test]
-fn random_banks_are_judged_by_trying_all_orders() {
-    let ask = |rng: &mut Pcg64| match (rng.random_range(0..2), rng.random_range(-2..3)) {
+fn random_banks_are_checked_by_trying_all_orders() {
+    let next_op = |rng: &mut Pcg64| match (rng.random_range(0..2), rng.random_range(-2..3)) {
         (from, amount @ 1..) => Op::Transfer {
             from: from.into(),
             to: (1 - from).into(),
@@ -204,15 +204,15 @@ fn random_banks_are_judged_by_trying_all_orders() {
     };
     agree(
         &*model("linearizable-bank=0:3,1:2"),
-        |_| Numbers(vec![3, 2], ask, BANK),
+        |_| Numbers(vec![3, 2], next_op, BANK),
         oracle,
         Witness::Unnamed,
     );
 }
 
 #[test]
-fn texts_with_repeated_pieces_are_judged_by_trying_all_orders() {
-    let ask = |rng: &mut Pcg64| {
+fn strings_with_repeated_suffixes_match_brute_force() {
+    let next_op = |rng: &mut Pcg64| {
         let piece = ["a", "b", "ab", "c"][rng.random_range(0..4)];
         match rng.random_range(0..12) {
             0 => Op::Delete { key: KEY },
@@ -255,14 +255,14 @@ fn texts_with_repeated_pieces_are_judged_by_trying_all_orders() {
     };
     agree(
         &*model("key-value"),
-        |_| Numbers(vec![], ask, text),
+        |_| Numbers(vec![], next_op, text),
         oracle,
         Witness::Unnamed,
     );
 }
 
 #[test]
-fn files_tell_of_them() {
+fn these_workloads_are_parsed_from_files() {
     // Each script lists sequential operations as `f`, the invocation's value, and the completion's value.
     for (name, script, expected) in [
         (
@@ -345,8 +345,8 @@ fn files_tell_of_them() {
         }
         let history = History::from_reader(file.as_bytes(), script).unwrap();
         let verdict = check(&*model(name), &history);
-        let said = format!("{} {}", verdict.valid, verdict.reason);
-        assert!(said.starts_with(expected), "{script}: {said}");
+        let summary = format!("{} {}", verdict.valid, verdict.reason);
+        assert!(summary.starts_with(expected), "{script}: {summary}");
         let mut writer = checker::history::jsonl::Writer::without_header(Vec::new());
         history
             .events

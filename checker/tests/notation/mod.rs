@@ -8,8 +8,8 @@ pub fn history(script: &str) -> History {
     let mut file = String::new();
     let mut open: Vec<(u64, Json)> = Vec::new();
     for line in script.lines().filter(|line| !line.trim().is_empty()) {
-        let (words, gave) = match line.split_once('=') {
-            Some((words, gave)) => (words, gave.trim()),
+        let (words, result) = match line.split_once('=') {
+            Some((words, result)) => (words, result.trim()),
             None => (line, ""),
         };
         let words: Vec<&str> = words.split_whitespace().collect();
@@ -28,23 +28,28 @@ pub fn history(script: &str) -> History {
         let rest = words.get(3).copied().unwrap_or_default();
         match words[2] {
             "invoke" => {
-                let asked = asked(&words[3..]);
-                open.push((process, asked.clone()));
-                event(ms, json!(process), "invoke", asked);
+                let invocation = invocation(&words[3..]);
+                open.push((process, invocation.clone()));
+                event(ms, json!(process), "invoke", invocation);
             }
             kind @ ("ok" | "fail" | "info") => {
                 let at = open.iter().position(|(other, _)| *other == process);
-                let (_, mut asked) = open.remove(at.expect("a completion has an invocation"));
+                let (_, mut invocation) = open.remove(at.expect("a completion has an invocation"));
                 match kind {
-                    "ok" => asked = given(asked, rest),
-                    _ => asked["error"] = json!(rest),
+                    "ok" => invocation = with_result(invocation, rest),
+                    _ => invocation["error"] = json!(rest),
                 }
-                event(ms, json!(process), kind, asked);
+                event(ms, json!(process), kind, invocation);
             }
             _ => {
-                let asked = asked(&words[2..]);
-                event(ms, json!(process), "invoke", asked.clone());
-                event(ms + 1, json!(process), "ok", given(asked, gave));
+                let invocation = invocation(&words[2..]);
+                event(ms, json!(process), "invoke", invocation.clone());
+                event(
+                    ms + 1,
+                    json!(process),
+                    "ok",
+                    with_result(invocation, result),
+                );
             }
         }
     }
@@ -53,7 +58,7 @@ pub fn history(script: &str) -> History {
 }
 
 /// Converts an invocation to the fields of a history event.
-fn asked(words: &[&str]) -> Json {
+fn invocation(words: &[&str]) -> Json {
     let (f, first) = (words[0], value(words[1]));
     match f {
         "transfer" => {
@@ -80,28 +85,28 @@ fn asked(words: &[&str]) -> Json {
 }
 
 /// Adds the result to the fields of an invocation.
-fn given(mut asked: Json, text: &str) -> Json {
+fn with_result(mut invocation: Json, text: &str) -> Json {
     let several = || values(text).into_iter();
-    let given = match asked["f"].as_str().expect("an operation has a name") {
+    let with_result = match invocation["f"].as_str().expect("an operation has a name") {
         "read" | "dequeue" | "pop" | "generate" | "acquire" => value(text),
         "list" => several().collect(),
         "read-all" => {
-            let keys = asked["value"].as_array().expect("keys").iter();
+            let keys = invocation["value"].as_array().expect("keys").iter();
             keys.zip(several())
                 .map(|(key, value)| json!([key, value]))
                 .collect()
         }
         "txn" => {
-            let reads = asked["value"].as_array().expect("reads").iter();
+            let reads = invocation["value"].as_array().expect("reads").iter();
             let reads = reads.zip(several());
             reads
                 .map(|(read, value)| json!(["r", read[1], value]))
                 .collect()
         }
-        _ => return asked,
+        _ => return invocation,
     };
-    asked["value"] = given;
-    asked
+    invocation["value"] = with_result;
+    invocation
 }
 
 fn values(text: &str) -> Vec<Json> {

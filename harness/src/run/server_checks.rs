@@ -501,7 +501,7 @@ mod tests {
         assert_eq!(verdicts.len(), 1);
         assert_eq!(
             verdicts[CRASHES].reason,
-            "the server of n2 had ended by 0.0 s though nobody had killed it: n2: process 9 ended with signal 6"
+            "server crash: n2 exited unexpectedly (detected at 0.0 s): n2: process 9 ended with signal 6"
         );
         let verdicts = judge(
             BTreeMap::new(),
@@ -543,7 +543,7 @@ mod tests {
         assert!(
             verdict
                 .reason
-                .starts_with("nobody was served from 2.0 s to 19.8 s"),
+                .starts_with("outage: no request succeeded from 2.0 s to 19.8 s"),
             "{}",
             verdict.reason
         );

@@ -57,9 +57,12 @@ fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
         checks[check]["reason"].as_str().unwrap().to_owned()
     };
     let outage = reason("availability");
-    assert!(outage.contains("though nothing was broken"), "{outage}");
+    assert!(outage.contains("although no fault was active"), "{outage}");
     let crash = reason("crashes");
-    assert!(crash.starts_with("the server of n5 had ended"), "{crash}");
+    assert!(
+        crash.starts_with("server crash: n5 exited unexpectedly"),
+        "{crash}"
+    );
     assert_eq!(
         reason("log-patterns"),
         format!("n2 logged a panic (nodes/n2/strata.log:{line}): {panic}")

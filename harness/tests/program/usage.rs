@@ -207,7 +207,7 @@ fn a_violation_is_explained_in_a_page_and_as_data() {
     let (code, stdout, stderr) = place.run(&[&check[..], &["--explain", "why.html"]].concat());
     assert_eq!(code, 1, "{stderr}");
     let page = std::fs::read_to_string(place.dir.path().join("why.html")).unwrap();
-    assert!(page.contains("✗ read nil: the state there can only be 1"));
+    assert!(page.contains("✗ read nil: the state here can only be 1"));
     let json: serde_json::Value = serde_json::from_str(&stdout).unwrap();
     let explanation = &json["checks"]["linearizable"]["explanation"];
     assert_eq!(explanation["core"]["operations"], 2);

@@ -8,20 +8,20 @@ use crate::{Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
 /// Maximum number of missing elements to search for in the whole history.
-const LOST_MAX: usize = 8;
+const MAX_LOST_CANDIDATES: usize = 8;
 
 /// Describes how the operations in `core` violate the property of the named checker.
 ///
 /// Returns `None` if they do not violate it, or if this module does not know the checker.
 pub fn shown(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     match checker {
-        "set-full" | "ledger" => lost(core, all, Lost::ForGood)
-            .or_else(|| twice_in_a_read(core))
-            .or_else(|| added_by_nobody(core, all)),
-        "bank" => totals(core),
-        "unique-ids" => same_id(core),
-        "total-queue" => taken_too_often(core, all),
-        "monotonic" => went_back(core),
+        "set-full" | "ledger" => lost(core, all, Lost::Permanently)
+            .or_else(|| duplicate_in_read(core))
+            .or_else(|| never_added(core, all)),
+        "bank" => inconsistent_balances(core),
+        "unique-ids" => duplicate_id(core),
+        "total-queue" => dequeued_too_often(core, all),
+        "monotonic" => non_monotonic_reads(core),
         "counter-bounds" => out_of_bounds(core, all),
         _ => None,
     }
@@ -48,8 +48,8 @@ pub fn of_lists(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String>
     }) {
         return None;
     }
-    lost(core, all, Lost::AtOnce)
-        .or_else(|| added_by_nobody(core, all))
+    lost(core, all, Lost::Immediately)
+        .or_else(|| never_added(core, all))
         .or_else(|| out_of_order(core, all))
         .or_else(|| more_often_than_added(core, all))
 }
@@ -65,7 +65,7 @@ struct Element {
 }
 
 impl<'a> Elements<'a> {
-    fn of(core: &[Operation<'a>], all: &[Operation<'a>]) -> Self {
+    fn new(core: &[Operation<'a>], all: &[Operation<'a>]) -> Self {
         let mut elements: HashMap<(&Key, i64), Element> = HashMap::new();
         for operation in core {
             if let Some((key, items)) = listed(operation) {
@@ -93,7 +93,7 @@ impl<'a> Elements<'a> {
 /// Finds a list read that orders two elements against the real-time order of their appends. Only elements that were
 /// appended once are considered.
 fn out_of_order(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
-    let elements = Elements::of(core, all);
+    let elements = Elements::new(core, all);
     let appends = core
         .iter()
         .filter(|one| matches!(one.op(), Op::Append { .. }));
@@ -120,17 +120,17 @@ fn out_of_order(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String>
 }
 
 fn more_often_than_added(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
-    let elements = Elements::of(core, all);
+    let elements = Elements::new(core, all);
     core.iter().filter_map(listed).find_map(|(key, items)| {
         let mut times: HashMap<i64, usize> = HashMap::new();
         for item in items {
             *times.entry(*item).or_default() += 1;
         }
         items.iter().find_map(|item| {
-            let (there, put) = (times[item], elements.get(key, *item).added);
-            (there > put).then(|| {
-                let (there, put) = (times_text(there), times_text(put));
-                format!("a read returned {item} {there}, but it was added {put}")
+            let (occurrences, put) = (times[item], elements.get(key, *item).added);
+            (occurrences > put).then(|| {
+                let (occurrences, put) = (times_text(occurrences), times_text(put));
+                format!("a read returned {item} {occurrences}, but it was added {put}")
             })
         })
     })
@@ -170,9 +170,9 @@ fn read<'a>(operation: &Operation<'a>) -> Option<(&'a Key, &'a Value)> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lost {
     /// As soon as one read misses it.
-    AtOnce,
+    Immediately,
     /// Only if no later read returns it either.
-    ForGood,
+    Permanently,
 }
 
 /// Finds an acknowledged element that is missing from a later read although it was never removed.
@@ -185,37 +185,38 @@ fn lost(core: &[Operation<'_>], all: &[Operation<'_>], lost: Lost) -> Option<Str
         .collect();
     let lacking = core.iter().filter_map(|add| {
         let (key, value) = added(add)?;
-        let lacks = |(list, of, items): &&(&Operation<'_>, &Key, HashSet<i64>)| {
-            *of == key && add.precedes(list) && !items.contains(&value)
+        let lacks = |(list, other_key, items): &&(&Operation<'_>, &Key, HashSet<i64>)| {
+            *other_key == key && add.precedes(list) && !items.contains(&value)
         };
         Some((key, value, lists.iter().find(lacks)?.0))
     });
     let is_lost = |(key, value, lacking): &(&Key, i64, &Operation<'_>)| {
         !all.iter().any(|operation| match operation.op() {
             Op::Remove {
-                key: of,
-                value: gone,
-            } => of == *key && gone == value,
+                key: other_key,
+                value: removed,
+            } => other_key == *key && removed == value,
             _ => {
-                lost == Lost::ForGood
+                lost == Lost::Permanently
                     && operation.completed_at > Some(lacking.invoked_at)
-                    && listed(operation)
-                        .is_some_and(|(of, items)| of == *key && items.contains(value))
+                    && listed(operation).is_some_and(|(other_key, items)| {
+                        other_key == *key && items.contains(value)
+                    })
             }
         })
     };
-    let (_, value, _) = lacking.take(LOST_MAX).find(is_lost)?;
+    let (_, value, _) = lacking.take(MAX_LOST_CANDIDATES).find(is_lost)?;
     let lacks =
         format!("{value} was acknowledged before the start of a read that does not contain it");
     Some(match lost {
-        Lost::AtOnce => format!("{lacks}, and it was never removed"),
-        Lost::ForGood => {
+        Lost::Immediately => format!("{lacks}, and it was never removed"),
+        Lost::Permanently => {
             format!("{lacks}, it was never removed, and no later read contains it")
         }
     })
 }
 
-fn twice_in_a_read(core: &[Operation<'_>]) -> Option<String> {
+fn duplicate_in_read(core: &[Operation<'_>]) -> Option<String> {
     core.iter().filter_map(listed).find_map(|(_, items)| {
         let mut sorted = items.to_vec();
         sorted.sort_unstable();
@@ -224,22 +225,22 @@ fn twice_in_a_read(core: &[Operation<'_>]) -> Option<String> {
     })
 }
 
-fn added_by_nobody(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
-    let elements = Elements::of(core, all);
+fn never_added(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+    let elements = Elements::new(core, all);
     core.iter().find_map(|reader| {
         let (key, items) = listed(reader)?;
-        let stranger = items.iter().find(|item| {
+        let unexpected = items.iter().find(|item| {
             let began = elements.get(key, **item).first_added_at;
             began.is_none() || began >= reader.completed_at
         })?;
         Some(format!(
-            "a read returned {stranger}, which had not been added by the time the read completed (failed adds do not count)"
+            "a read returned {unexpected}, which had not been added by the time the read completed (failed adds do not count)"
         ))
     })
 }
 
 /// Finds a negative balance, or two reads of the same accounts with different totals.
-fn totals(core: &[Operation<'_>]) -> Option<String> {
+fn inconsistent_balances(core: &[Operation<'_>]) -> Option<String> {
     let mut known: Option<(Vec<&Key>, i128)> = None;
     for operation in core {
         let Some(Ret::Map(entries)) = operation.ret() else {
@@ -267,7 +268,7 @@ fn totals(core: &[Operation<'_>]) -> Option<String> {
     None
 }
 
-fn same_id(core: &[Operation<'_>]) -> Option<String> {
+fn duplicate_id(core: &[Operation<'_>]) -> Option<String> {
     let mut known: HashSet<&Value> = HashSet::new();
     core.iter()
         .find_map(|operation| match (operation.op(), operation.ret()) {
@@ -279,7 +280,7 @@ fn same_id(core: &[Operation<'_>]) -> Option<String> {
 }
 
 /// Finds an element that was dequeued more often than it can have been enqueued.
-fn taken_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+fn dequeued_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let taken = |operation: &Operation<'_>| match (operation.op(), operation.ret()) {
         (Op::Dequeue { key }, Some(Ret::Value(value))) if *value != Value::Nil => {
             Some((key.clone(), value.clone()))
@@ -309,17 +310,17 @@ fn taken_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<Stri
 }
 
 /// Finds two non-overlapping reads where the second returns a smaller value than the first.
-fn went_back(core: &[Operation<'_>]) -> Option<String> {
+fn non_monotonic_reads(core: &[Operation<'_>]) -> Option<String> {
     core.iter().find_map(|first| {
         let (key, before) = read(first)?;
         core.iter().find_map(|second| {
-            let (of, after) = read(second)?;
+            let (other_key, after) = read(second)?;
             let less = match (before, after) {
                 (Value::Int(before), Value::Int(after)) => after < before,
                 (Value::Int(_), Value::Nil) => true,
                 _ => false,
             };
-            (of == key && less && first.precedes(second))
+            (other_key == key && less && first.precedes(second))
                 .then(|| format!("{before} had been read before the read of {after} began"))
         })
     })
@@ -334,16 +335,17 @@ fn out_of_bounds(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String
             Value::Nil => 0,
             Value::Text(_) => return None,
         };
-        let (least, most) = bounds(reader, all);
-        let outside = seen < least || seen > most;
-        outside
-            .then(|| format!("the adds allow {least} to {most} at that time, but {value} was read"))
+        let (min_sum, max_sum) = bounds(reader, all);
+        let outside = seen < min_sum || seen > max_sum;
+        outside.then(|| {
+            format!("the adds allow {min_sum} to {max_sum} at that time, but {value} was read")
+        })
     })
 }
 
 /// Returns the minimum and maximum value that a counter read can return under any order of the adds.
 pub(crate) fn bounds(reader: &Operation<'_>, all: &[Operation<'_>]) -> (i128, i128) {
-    let (mut least, mut most) = (0i128, 0i128);
+    let (mut min_sum, mut max_sum) = (0i128, 0i128);
     for operation in all.iter().filter(|one| one.failure().is_none()) {
         let Some((key, amount)) = added(operation) else {
             continue;
@@ -353,12 +355,12 @@ pub(crate) fn bounds(reader: &Operation<'_>, all: &[Operation<'_>]) -> (i128, i1
             continue;
         }
         if operation.precedes(reader) {
-            least += amount;
-            most += amount;
+            min_sum += amount;
+            max_sum += amount;
         } else if Some(operation.invoked_at) < reader.completed_at {
-            least += amount.min(0);
-            most += amount.max(0);
+            min_sum += amount.min(0);
+            max_sum += amount.max(0);
         }
     }
-    (least, most)
+    (min_sum, max_sum)
 }

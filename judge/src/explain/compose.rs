@@ -1,6 +1,6 @@
 //! Builds an [`Explanation`]: shrinks the history, confirms the counterexample, and selects what to draw.
 
-use super::drawing::{Located, OPERATIONS_MAX, choose, draw};
+use super::drawing::{OPERATIONS_MAX, StuckPoint, choose, draw};
 use super::explanation::{Anomaly, Core, Explanation, Witness};
 use super::shrink::{Hints, shrink_under};
 use super::verify::{Limits, ORDERS_MAX, Refutation};
@@ -15,20 +15,20 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 /// Maximum number of anomalies to draw. At most one of each type is drawn.
-const ANOMALIES_MAX: usize = 4;
+const MAX_ANOMALIES: usize = 4;
 /// Maximum length of a cycle to draw. A diagram of a longer cycle is unreadable.
-const STEPS_MAX: usize = 24;
+const MAX_CYCLE_STEPS: usize = 24;
 /// Fraction of the time budget that is spent on shrinking.
-const SHRINKING: f64 = 0.7;
+const SHRINK_TIME_FRACTION: f64 = 0.7;
 /// Time limit for checking one candidate history while shrinking.
-const JUDGEMENT: Duration = Duration::from_secs(2);
-const JUDGEMENT_MEMORY: usize = 512 << 20;
+const CANDIDATE_TIME_LIMIT: Duration = Duration::from_secs(2);
+const CANDIDATE_MEMORY_LIMIT: usize = 512 << 20;
 /// Maximum number of configurations that the independent search may store.
-const CONFIGURATIONS: usize = 300_000;
+const MAX_CONFIGURATIONS: usize = 300_000;
 /// Maximum size in bytes of the history file that is embedded in an explanation.
-const FILE_MAX: usize = 64 << 10;
+const MAX_FILE_BYTES: usize = 64 << 10;
 /// Lower bound on the size in bytes of a serialized event.
-const EVENT_MIN: usize = 32;
+const MIN_EVENT_BYTES: usize = 32;
 
 /// Explains the invalid `verdict` that `checker` returned for `history`, taking at most about `time`.
 ///
@@ -60,31 +60,31 @@ pub fn explain_within(
     let decide = |history: &History| {
         let left = time.saturating_sub(started.elapsed());
         let budget = Budget {
-            time: left.min(JUDGEMENT),
-            memory: budget.memory.min(JUDGEMENT_MEMORY),
+            time: left.min(CANDIDATE_TIME_LIMIT),
+            memory: budget.memory.min(CANDIDATE_MEMORY_LIMIT),
         };
         checker.decide(history, budget)
     };
     let mut remarks = Vec::new();
     let (core, part, drawn_history) =
-        smaller_part(checker, history, &hints, &decide, time, &mut remarks)?;
+        find_counterexample(checker, history, &hints, &decide, time, &mut remarks)?;
     let core = Core {
         of: operations.len(),
         ..core
     };
     let core_operations = part.operations().ok()?;
     let deadline = started + time;
-    let looked = Looked {
+    let verifier = Verifier {
         checker,
         all: &operations,
         deadline,
     };
-    let witness = looked.witness(&core_operations, &part, &decide);
+    let witness = verifier.witness(&core_operations, &part, &decide);
     let drawn_operations = drawn_history.operations().ok()?;
     let stuck = stuck(&drawn_history, &drawn_operations, &decide);
     let located = stuck
         .zip(checker.object())
-        .and_then(|(stuck, object)| Located::at(object, &drawn_operations, stuck));
+        .and_then(|(stuck, object)| StuckPoint::at(object, &drawn_operations, stuck));
     let window = choose(
         &drawn_operations,
         located.as_ref(),
@@ -135,7 +135,7 @@ pub fn explain_within(
         anomalies,
         faults,
         witness,
-        history: file(&part).unwrap_or_default(),
+        history: to_history_file(&part).unwrap_or_default(),
     })
 }
 
@@ -143,7 +143,7 @@ pub fn explain_within(
 ///
 /// Returns a summary, the counterexample, and the history to draw. The latter may include additional operations that
 /// the verdict mentions.
-fn smaller_part(
+fn find_counterexample(
     checker: &dyn Checker,
     history: &History,
     hints: &Hints,
@@ -162,7 +162,7 @@ fn smaller_part(
         history,
         hints,
         decide,
-        time.mul_f64(SHRINKING),
+        time.mul_f64(SHRINK_TIME_FRACTION),
     )
     .ok()?
     else {
@@ -232,13 +232,13 @@ fn stuck(
     decide: &dyn Fn(&History) -> Validity,
 ) -> Option<usize> {
     let refuted = |(end, _): &(usize, usize)| {
-        let beginning = History {
+        let prefix = History {
             header: part.header.clone(),
             events: part.events[..=*end].to_vec(),
             sessions_only: part.sessions_only,
             ..History::default()
         };
-        decide(&beginning) == Validity::Invalid
+        decide(&prefix) == Validity::Invalid
     };
     // Search backwards: in a minimal counterexample it is one of the last completions.
     let mut found = None;
@@ -252,14 +252,14 @@ fn stuck(
 }
 
 /// Confirms a counterexample, independently of the checker where possible.
-struct Looked<'l, 'h> {
+struct Verifier<'l, 'h> {
     checker: &'l dyn Checker,
     /// The operations of the whole history.
     all: &'l [Operation<'h>],
     deadline: Instant,
 }
 
-impl Looked<'_, '_> {
+impl Verifier<'_, '_> {
     fn witness(
         &self,
         operations: &[Operation<'_>],
@@ -267,7 +267,7 @@ impl Looked<'_, '_> {
         decide: &dyn Fn(&History) -> Validity,
     ) -> Witness {
         let Some(object) = self.checker.object() else {
-            return self.claimed(operations, part, decide);
+            return self.verify_claim(operations, part, decide);
         };
         let mut objects: BTreeMap<Option<Key>, Vec<Operation<'_>>> = BTreeMap::new();
         for operation in operations.iter().filter(|one| object.owns(one.op())) {
@@ -276,18 +276,18 @@ impl Looked<'_, '_> {
         }
         let limits = Limits {
             deadline: self.deadline,
-            configurations: CONFIGURATIONS,
+            configurations: MAX_CONFIGURATIONS,
         };
         let mut open = "none of the operations belongs to the checked object".to_owned();
         for operations in objects.values() {
             // With too many operations to try every order, look for a direct contradiction first.
             if operations.len() > ORDERS_MAX
-                && let Some(text) = claims::of_lists(&self.in_whole(operations), self.all)
+                && let Some(text) = claims::of_lists(&self.in_full_history(operations), self.all)
             {
-                return Witness::of_its_own(true, text);
+                return Witness::independent(true, text);
             }
             match object.refute(operations, limits) {
-                Refutation::Proven(text) => return Witness::of_its_own(true, text),
+                Refutation::Proven(text) => return Witness::independent(true, text),
                 Refutation::Found(_) => {
                     open =
                         "an independent search found a legal order of these operations, which contradicts \
@@ -297,19 +297,19 @@ impl Looked<'_, '_> {
                 Refutation::Open(text) => open = text,
             }
         }
-        Witness::of_its_own(false, open)
+        Witness::independent(false, open)
     }
 
     /// Confirms the verdict of a checker that does not search for an order.
-    fn claimed(
+    fn verify_claim(
         &self,
         operations: &[Operation<'_>],
         part: &History,
         decide: &dyn Fn(&History) -> Validity,
     ) -> Witness {
         let name = self.checker.name();
-        if let Some(text) = claims::shown(name, &self.in_whole(operations), self.all) {
-            return Witness::of_its_own(true, text);
+        if let Some(text) = claims::shown(name, &self.in_full_history(operations), self.all) {
+            return Witness::independent(true, text);
         }
         // Alone, the polls of Jepsen's `kafka` workload would be invalid merely for lack of their sends.
         let stands_alone = !operations.iter().any(|one| is_request(one.op()));
@@ -331,7 +331,7 @@ impl Looked<'_, '_> {
     }
 
     /// Returns the same operations with their event positions in the whole history.
-    fn in_whole(&self, operations: &[Operation<'_>]) -> Vec<Operation<'_>> {
+    fn in_full_history(&self, operations: &[Operation<'_>]) -> Vec<Operation<'_>> {
         let indices = operations.iter().map(|one| one.invocation.index);
         let indices: HashSet<u64> = indices.collect();
         let own = self.all.iter();
@@ -343,7 +343,7 @@ impl Looked<'_, '_> {
 
 impl Witness {
     /// Creates the result of a verification that shares no code with the checker.
-    fn of_its_own(confirmed: bool, text: String) -> Self {
+    fn independent(confirmed: bool, text: String) -> Self {
         Self {
             confirmed,
             independent: true,
@@ -369,15 +369,15 @@ fn anomalies(
             continue;
         };
         let known = anomalies.iter().any(|other| other.name == anomaly.name);
-        if known || anomalies.len() == ANOMALIES_MAX || anomaly.steps.len() > STEPS_MAX {
+        if known || anomalies.len() == MAX_ANOMALIES || anomaly.steps.len() > MAX_CYCLE_STEPS {
             unshown += 1;
             continue;
         }
         let in_time = Instant::now() < deadline;
         anomaly.witness = match in_time.then(|| cycles::verify_among(operations, &anomaly)) {
-            None => Witness::of_its_own(false, "the verification timed out".to_owned()),
-            Some(Ok(text)) => Witness::of_its_own(true, text),
-            Some(Err(flaw)) => Witness::of_its_own(false, flaw.to_string()),
+            None => Witness::independent(false, "the verification timed out".to_owned()),
+            Some(Ok(text)) => Witness::independent(true, text),
+            Some(Err(flaw)) => Witness::independent(false, flaw.to_string()),
         };
         anomalies.push(anomaly);
     }
@@ -393,8 +393,8 @@ fn anomalies(
 }
 
 /// Serializes `part` as a history file. Returns `None` if it is too large.
-fn file(part: &History) -> Option<String> {
-    if part.events.len() > FILE_MAX / EVENT_MIN {
+fn to_history_file(part: &History) -> Option<String> {
+    if part.events.len() > MAX_FILE_BYTES / MIN_EVENT_BYTES {
         return None;
     }
     let mut writer = match &part.header {
@@ -406,5 +406,5 @@ fn file(part: &History) -> Option<String> {
         writer.append(event).ok()?;
     }
     let text = String::from_utf8(writer.into_inner().ok()?).ok()?;
-    (text.len() <= FILE_MAX).then_some(text)
+    (text.len() <= MAX_FILE_BYTES).then_some(text)
 }

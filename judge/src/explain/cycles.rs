@@ -4,8 +4,8 @@
 //! two transactions, and [`transactions::verify`] looks for the reads and writes in the history that prove it.
 //! Anomalies without a cycle are verified in `acyclic`.
 
+use super::acyclic;
 use super::explanation::{Anomaly, CycleStep};
-use super::sightings;
 use crate::history::Operation;
 use crate::transactions::verify::{Edges, is_a, look_up, name};
 use crate::transactions::{self, Datatype, EdgeKind, Name, Refuted, Scope};
@@ -67,13 +67,17 @@ pub(super) fn verify_among(
     operations: &[Operation<'_>],
     anomaly: &Anomaly,
 ) -> Result<String, Flaw> {
-    let mut there = HashSet::new();
-    if let Some(twice) = anomaly.steps.iter().find(|step| !there.insert(step.index)) {
+    let mut seen_indices = HashSet::new();
+    if let Some(twice) = anomaly
+        .steps
+        .iter()
+        .find(|step| !seen_indices.insert(step.index))
+    {
         return Err(Flaw::Twice(twice.index));
     }
-    let operations = &concerned(operations, &anomaly.steps);
+    let operations = &relevant_operations(operations, &anomaly.steps);
     if anomaly.steps.iter().all(|step| step.edge.is_none()) {
-        return sightings::verify(operations, anomaly);
+        return acyclic::verify(operations, anomaly);
     }
     if anomaly.steps.len() < 2 {
         return Err(Flaw::Short);
@@ -87,7 +91,7 @@ pub(super) fn verify_among(
         .parse()
         .map_err(|_| misnamed("that is not the name of a cycle type"))?;
     let steps = anomaly.steps.iter().map(|step| match step.edge {
-        Some(_) => claimed(step),
+        Some(_) => to_anomaly_step(step),
         None => Err(Flaw::Open(step.index)),
     });
     let steps = steps.collect::<Result<Vec<transactions::AnomalyStep>, Flaw>>()?;
@@ -111,8 +115,8 @@ pub(super) fn verify_among(
             anomaly.name
         ));
     }
-    let assumes_order = cycles.iter().flatten().any(rests_on_order);
-    if !cycles.iter().all(|cycle| is_called(cycle, wanted)) {
+    let assumes_order = cycles.iter().flatten().any(assumes_real_time);
+    if !cycles.iter().all(|cycle| has_exact_type(cycle, wanted)) {
         return Err(misnamed(
             "they have other types, or they rely on real-time order",
         ));
@@ -131,7 +135,10 @@ pub(super) fn verify_among(
 }
 
 /// Returns the operations that access a key used by a transaction in `steps`. Verification needs no others.
-fn concerned<'a>(operations: &[Operation<'a>], steps: &[CycleStep]) -> Vec<Operation<'a>> {
+fn relevant_operations<'a>(
+    operations: &[Operation<'a>],
+    steps: &[CycleStep],
+) -> Vec<Operation<'a>> {
     let (mut named, mut todo) = (HashSet::new(), vec![steps]);
     while let Some(steps) = todo.pop() {
         named.extend(steps.iter().map(|step| step.index));
@@ -143,8 +150,8 @@ fn concerned<'a>(operations: &[Operation<'a>], steps: &[CycleStep]) -> Vec<Opera
         .filter(is_named)
         .flat_map(|one| keys_of(one.op()));
     let wanted: HashSet<&Key> = keys.collect();
-    let on_them = |one: &&Operation<'_>| keys_of(one.op()).any(|key| wanted.contains(key));
-    operations.iter().filter(on_them).copied().collect()
+    let uses_wanted_key = |one: &&Operation<'_>| keys_of(one.op()).any(|key| wanted.contains(key));
+    operations.iter().filter(uses_wanted_key).copied().collect()
 }
 
 fn keys_of(op: &Op) -> impl Iterator<Item = &Key> {
@@ -157,13 +164,13 @@ fn keys_of(op: &Op) -> impl Iterator<Item = &Key> {
 }
 
 /// Converts a step to the dependency that it claims, dropping the descriptions.
-fn claimed(step: &CycleStep) -> Result<transactions::AnomalyStep, Flaw> {
+fn to_anomaly_step(step: &CycleStep) -> Result<transactions::AnomalyStep, Flaw> {
     let edge = step.edge.as_deref().map(|edge| {
         let kinds = EdgeKind::ALL.into_iter();
         let kind = kinds.into_iter().find(|kind| kind.to_string() == edge);
         kind.ok_or_else(|| Flaw::NoSecondLook(edge.to_owned()))
     });
-    let because = step.because.iter().map(claimed);
+    let because = step.because.iter().map(to_anomaly_step);
     Ok(transactions::AnomalyStep {
         index: step.index,
         text: String::new(),
@@ -174,17 +181,17 @@ fn claimed(step: &CycleStep) -> Result<transactions::AnomalyStep, Flaw> {
 }
 
 /// Returns whether a dependency assumes that a register's version order follows real time.
-fn rests_on_order((kind, scope): &(EdgeKind, Scope)) -> bool {
+fn assumes_real_time((kind, scope): &(EdgeKind, Scope)) -> bool {
     *kind == EdgeKind::Rw && *scope == Scope::Realtime
 }
 
 /// Returns whether `wanted` is the cycle's own type, rather than a broader type that includes it.
-fn is_called(cycle: &Edges, wanted: Name) -> bool {
+fn has_exact_type(cycle: &Edges, wanted: Name) -> bool {
     let Name::Cycle(shape, scope) = wanted else {
         return is_a(cycle, wanted);
     };
     let mut edges = cycle.clone();
-    for edge in edges.iter_mut().filter(|edge| rests_on_order(edge)) {
+    for edge in edges.iter_mut().filter(|edge| assumes_real_time(edge)) {
         edge.1 = Scope::Data;
     }
     matches!(name(&edges), Name::Cycle(is, needs) if is == shape && needs <= scope)

@@ -12,24 +12,24 @@ use std::collections::BTreeSet;
 /// Maximum number of operations to draw.
 pub const OPERATIONS_MAX: usize = 40;
 /// With more operations than this, a prefix of the legal order is replaced by the state that it produces.
-const LONG: usize = 16;
+const MAX_UNABRIDGED_OPERATIONS: usize = 16;
 /// Number of operations before the offending one that are always drawn.
-const LAST: usize = 6;
+const MIN_VISIBLE_STEPS: usize = 6;
 /// With more operations than this, only those that the verdict mentions are drawn.
-const PREMISES_MAX: usize = 8;
+const MAX_OPERATIONS_WITH_DEPENDENCIES: usize = 8;
 /// Maximum number of missing elements to list in a label.
-const MISSED_MAX: usize = 3;
+const MAX_MISSED_ELEMENTS: usize = 3;
 
 /// Returns the positions of the operations to draw.
 pub(super) fn choose(
     operations: &[Operation<'_>],
-    located: Option<&Located>,
+    located: Option<&StuckPoint>,
     stuck: Option<usize>,
     hints: &Hints,
     remarks: &mut Vec<String>,
 ) -> Vec<usize> {
     let Some(located) = located else {
-        return without_premises(operations, stuck, hints, remarks);
+        return without_dependencies(operations, stuck, hints, remarks);
     };
     let hidden = located.hidden(operations, hints);
     if hidden == 0 || operations.len() - hidden > OPERATIONS_MAX {
@@ -45,7 +45,7 @@ pub(super) fn choose(
 
 /// Selects operations when there is no legal order to show. From a large counterexample it takes only those that the
 /// verdict mentions, since the rest merely wrote the values that these observed.
-fn without_premises(
+fn without_dependencies(
     operations: &[Operation<'_>],
     stuck: Option<usize>,
     hints: &Hints,
@@ -53,7 +53,10 @@ fn without_premises(
 ) -> Vec<usize> {
     let is_named = |at: &usize| hints.operations.contains(&operations[*at].invocation.index);
     let mut named: BTreeSet<usize> = (0..operations.len()).filter(is_named).collect();
-    if operations.len() <= PREMISES_MAX || named.is_empty() || named.len() >= OPERATIONS_MAX {
+    if operations.len() <= MAX_OPERATIONS_WITH_DEPENDENCIES
+        || named.is_empty()
+        || named.len() >= OPERATIONS_MAX
+    {
         return window(operations, stuck, hints, remarks);
     }
     named.extend(stuck);
@@ -175,7 +178,7 @@ fn missed(read: &Operation<'_>, operations: &[Operation<'_>], window: &[usize]) 
             }
             _ => None,
         })
-        .take(MISSED_MAX)
+        .take(MAX_MISSED_ELEMENTS)
         .collect()
 }
 
@@ -187,19 +190,19 @@ fn known_end<'a>(operation: &Operation<'a>) -> Option<&'a Event> {
 }
 
 /// The point at which the linearization of the offending operation's object cannot continue.
-pub(super) struct Located {
+pub(super) struct StuckPoint {
     /// Positions of this object's operations among all operations.
     positions: Vec<usize>,
     culprit: usize,
     frontier: Frontier,
 }
 
-impl Located {
+impl StuckPoint {
     pub fn at(object: &dyn Sequential, operations: &[Operation<'_>], stuck: usize) -> Option<Self> {
-        let of = |op: &Op| object.owns(op).then(|| object.partition(op));
-        let wanted = of(operations[stuck].op())?;
+        let object_of = |op: &Op| object.owns(op).then(|| object.partition(op));
+        let wanted = object_of(operations[stuck].op())?;
         let positions: Vec<usize> = (0..operations.len())
-            .filter(|at| of(operations[*at].op()).as_ref() == Some(&wanted))
+            .filter(|at| object_of(operations[*at].op()).as_ref() == Some(&wanted))
             .collect();
         let own: Vec<Operation<'_>> = positions.iter().map(|at| operations[*at]).collect();
         let culprit = positions.iter().position(|at| *at == stuck)?;
@@ -214,7 +217,7 @@ impl Located {
     /// Returns the length of the prefix of a long legal order that can be replaced by its resulting state. The prefix
     /// contains no operation that the verdict mentions.
     fn hidden(&self, operations: &[Operation<'_>], hints: &Hints) -> usize {
-        if operations.len() <= LONG {
+        if operations.len() <= MAX_UNABRIDGED_OPERATIONS {
             return 0;
         }
         let order = self.frontier.order.iter();
@@ -224,7 +227,7 @@ impl Located {
         });
         unnamed
             .count()
-            .min(self.frontier.before.saturating_sub(LAST))
+            .min(self.frontier.before.saturating_sub(MIN_VISIBLE_STEPS))
     }
 
     /// Converts the order to positions in `window`. Returns `None` if `window` omits more than a prefix of the order.

@@ -7,28 +7,28 @@ use crate::history::faults::{FaultColor, FaultTraits};
 use serde_json::Value as Json;
 
 /// Maximum number of faults to show.
-const SHOWN_MAX: usize = 6;
+const MAX_SHOWN_FAULTS: usize = 6;
 
 /// The meaning of a nemesis event, derived from its name. shakedown writes `kill` and `heal-kill`; other tools write
 /// `start-kill` and `stop-kill`, or `start` and `stop`.
-enum Deed<'a> {
+enum NemesisAction<'a> {
     Begins(&'a str),
     Ends(&'a str),
     /// An injection that had no effect.
     Fails,
 }
 
-fn deed(f: &str) -> Deed<'_> {
+fn classify(f: &str) -> NemesisAction<'_> {
     for prefix in ["heal-", "stop-"] {
         if let Some(kind) = f.strip_prefix(prefix) {
-            return Deed::Ends(kind);
+            return NemesisAction::Ends(kind);
         }
     }
     match f {
-        "stop" | "heal" => Deed::Ends("fault"),
-        "start" => Deed::Begins("fault"),
-        _ if f.starts_with("failed-") => Deed::Fails,
-        _ => Deed::Begins(f.strip_prefix("start-").unwrap_or(f)),
+        "stop" | "heal" => NemesisAction::Ends("fault"),
+        "start" => NemesisAction::Begins("fault"),
+        _ if f.starts_with("failed-") => NemesisAction::Fails,
+        _ => NemesisAction::Begins(f.strip_prefix("start-").unwrap_or(f)),
     }
 }
 
@@ -40,17 +40,17 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
     };
     let mut spans: Vec<(FaultSpan, u64, Option<u64>, Json)> = Vec::new();
     for event in &history.nemesis {
-        match deed(&event.f) {
-            Deed::Begins(kind) => {
+        match classify(&event.f) {
+            NemesisAction::Begins(kind) => {
                 // Some tools record both the invocation and the completion of a nemesis operation.
                 let again = spans.iter().any(|(span, _, end, id)| {
                     span.kind == kind && end.is_none() && *id == id_of(event)
                 });
                 if !again {
-                    spans.push((begun(kind, event), event.index, None, id_of(event)));
+                    spans.push((new_span(kind, event), event.index, None, id_of(event)));
                 }
             }
-            Deed::Ends(kind) => {
+            NemesisAction::Ends(kind) => {
                 let open = spans.iter_mut().rev().find(|(span, _, end, id)| {
                     span.kind == kind && end.is_none() && *id == id_of(event)
                 });
@@ -59,7 +59,7 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
                     *end = Some(event.index);
                 }
             }
-            Deed::Fails => {}
+            NemesisAction::Fails => {}
         }
     }
     let place = |index: u64| moments.partition_point(|(other, _)| *other < index);
@@ -72,7 +72,7 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
             ..span
         })
         .collect();
-    let more = active.len().saturating_sub(SHOWN_MAX);
+    let more = active.len().saturating_sub(MAX_SHOWN_FAULTS);
     // Keep the most recent faults, which are the most likely causes.
     active.drain(..more);
     (active, more)
@@ -82,7 +82,7 @@ fn id_of(event: &NemesisEvent) -> Json {
     event.value.get("fault").cloned().unwrap_or(Json::Null)
 }
 
-fn begun(kind: &str, event: &NemesisEvent) -> FaultSpan {
+fn new_span(kind: &str, event: &NemesisEvent) -> FaultSpan {
     let targets: Vec<&str> = event
         .value
         .get("targets")
@@ -107,8 +107,9 @@ fn begun(kind: &str, event: &NemesisEvent) -> FaultSpan {
 
 /// Returns the color recorded in the event. For older histories it is derived from the fault's kind.
 fn color(kind: &str, event: &NemesisEvent) -> FaultColor {
-    let said = event.value.get("color").cloned();
-    said.and_then(|said| serde_json::from_value(said).ok())
+    let recorded = event.value.get("color").cloned();
+    recorded
+        .and_then(|recorded| serde_json::from_value(recorded).ok())
         .unwrap_or_else(|| FaultTraits::of_old_record(kind, "").color)
 }
 
@@ -141,11 +142,11 @@ mod tests {
             ..History::default()
         };
         let (spans, more) = active(&history, &[(10, 10_000), (15, 15_000), (20, 20_000)]);
-        let told: Vec<(&str, usize, usize)> = spans
+        let actual: Vec<(&str, usize, usize)> = spans
             .iter()
             .map(|span| (span.name.as_str(), span.from_at, span.to_at))
             .collect();
-        assert_eq!(told, [("partition n1", 0, 1), ("pause n1", 1, 3)]);
+        assert_eq!(actual, [("partition n1", 0, 1), ("pause n1", 1, 3)]);
         assert_eq!(more, 0);
     }
 }

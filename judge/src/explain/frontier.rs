@@ -14,10 +14,10 @@ use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 /// Maximum number of operations to analyze. A diagram of more is unreadable.
-const OPERATIONS_MAX: usize = 64;
+const MAX_OPERATIONS: usize = 64;
 /// Maximum number of possible states to collect.
-const STATES_MAX: usize = 64;
-const TIME: Duration = Duration::from_secs(2);
+const MAX_STATES: usize = 64;
+const TIME_LIMIT: Duration = Duration::from_secs(2);
 
 /// The point beyond which no legal order can be extended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,12 +47,12 @@ pub fn frontier<M: Model>(
 ) -> Option<Frontier> {
     let stuck = operations[culprit];
     let (end, ret) = (stuck.completed_at?, stuck.ret()?);
-    if operations.len() > OPERATIONS_MAX {
+    if operations.len() > MAX_OPERATIONS {
         return None;
     }
-    let limits = limits(Instant::now() + TIME, usize::MAX);
+    let limits = limits(Instant::now() + TIME_LIMIT, usize::MAX);
     let checker = Linearizable::new(initial.clone(), |_| true);
-    let (places, complete) = checker.places(operations, &stuck, STATES_MAX, limits);
+    let (places, complete) = checker.places(operations, &stuck, MAX_STATES, limits);
     // Pick the order with the most operations before the culprit, and the shortest one on a tie.
     let longest = places.iter();
     let longest = longest.max_by_key(|place| (place.before, Reverse(place.order.len())))?;
@@ -67,21 +67,21 @@ pub fn frontier<M: Model>(
     let (fitting, states) = places
         .iter()
         .partition::<Vec<_>, _>(|place| place.allows(stuck.op(), ret));
-    let told = |places: Vec<&Place<M>>| {
-        let mut told: Vec<String> = Vec::new();
+    let descriptions = |places: Vec<&Place<M>>| {
+        let mut descriptions: Vec<String> = Vec::new();
         for text in places.iter().map(|place| place.state.describe()) {
-            if !told.contains(&text) {
-                told.push(text);
+            if !descriptions.contains(&text) {
+                descriptions.push(text);
             }
         }
-        told
+        descriptions
     };
     Some(Frontier {
         order: longest.order.clone(),
         after,
         before: longest.before,
-        states: told(states),
-        fitting: told(fitting),
+        states: descriptions(states),
+        fitting: descriptions(fitting),
         complete,
     })
 }

@@ -8,22 +8,22 @@
 //! Every step is bounded in time, in search space, and in the number of operations shown. The explanation reports what
 //! it omits.
 
+mod acyclic;
 pub mod claims;
 mod compose;
 pub mod cycles;
 mod drawing;
+mod effects;
 mod explanation;
 mod faults;
 pub mod frontier;
-mod part;
+mod overwrites;
 pub mod sequential;
 pub mod shrink;
-mod sightings;
+mod subhistory;
 #[cfg(test)]
 mod tests;
-mod trace;
 pub(crate) mod traces;
-mod undone;
 pub mod verify;
 pub mod words;
 
@@ -85,16 +85,16 @@ pub fn explain_all_within(
         let explained = catch_unwind(AssertUnwindSafe(|| {
             explain_within(history, checker, verdict, budget)
         }));
-        let told: Json = match explained {
+        let serialized: Json = match explained {
             Ok(explanation) => json!(explanation),
             Err(_) => Json::Null,
         };
-        match told {
+        match serialized {
             Json::Null => verdict.details.insert(
                 "unexplained".to_owned(),
                 json!("generating the explanation failed, which does not affect the verdict"),
             ),
-            told => verdict.details.insert(DETAIL.to_owned(), told),
+            serialized => verdict.details.insert(DETAIL.to_owned(), serialized),
         };
         elements::restore(verdict);
     }
@@ -106,19 +106,19 @@ impl Explanation {
     pub fn of(verdict: &Verdict) -> Option<Self> {
         let explanation: Self =
             serde_json::from_value(verdict.details.get(DETAIL)?.clone()).ok()?;
-        explanation.holds_together().then_some(explanation)
+        explanation.is_consistent().then_some(explanation)
     }
 
-    fn holds_together(&self) -> bool {
+    fn is_consistent(&self) -> bool {
         let operations = self.operations.len();
-        let placed = |one: &Shown| {
+        let is_in_range = |one: &Shown| {
             one.invoked_at < 2 * operations
                 && one
                     .completed_at
                     .is_none_or(|at| one.invoked_at < at && at < 2 * operations && one.to.is_some())
         };
         operations <= OPERATIONS_MAX
-            && self.operations.iter().all(placed)
+            && self.operations.iter().all(is_in_range)
             && self.place.iter().all(|place| {
                 place.stuck < operations
                     && place.order.iter().all(|taken| taken.operation < operations)

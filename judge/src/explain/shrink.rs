@@ -9,20 +9,20 @@
 //! The result is *1-minimal*: removing any one operation, together with its dependents, leaves a history that is no
 //! longer invalid.
 
-use super::part::{Judge, Part, history_of};
 use super::sequential::Sequential;
+use super::subhistory::{Oracle, Subhistory, history_of};
 use super::traces::Traces;
 use crate::history::{Operation, StructureError};
 use crate::{History, Key, Validity};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// Initial number of operations on each side of a window. Each attempt multiplies it by [`MORE`].
-const AROUND: usize = 32;
-const MORE: usize = 16;
+/// Initial number of operations on each side of a window. Each attempt multiplies it by [`WINDOW_GROWTH`].
+const INITIAL_WINDOW: usize = 32;
+const WINDOW_GROWTH: usize = 16;
 
 /// Subhistories with more operations are first narrowed to a window around the point where they become invalid.
-const LARGE: usize = 512;
+const MAX_UNWINDOWED_OPERATIONS: usize = 512;
 
 /// Where to start looking for a counterexample, according to the verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub(super) fn shrink_under(
         operations: &operations,
         key: hints.key.as_ref(),
     };
-    Ok(search.run(&mut Judge::new(judge, deadline)))
+    Ok(search.run(&mut Oracle::new(judge, deadline)))
 }
 
 impl Shrunk {
@@ -129,14 +129,14 @@ struct CoreSearch<'o, 'h> {
 }
 
 impl<'h> CoreSearch<'_, 'h> {
-    fn run(&self, judge: &mut Judge<'_>) -> Option<Shrunk> {
+    fn run(&self, judge: &mut Oracle<'_>) -> Option<Shrunk> {
         let (mut members, mut cut) = (self.near_named(judge), usize::MAX);
         if members.is_none() {
             let all = self.on_key(judge).or_else(|| self.whole(judge))?;
             let mut part = self.part(&all, cut);
-            part.cut_off(judge);
+            part.truncate(judge);
             cut = part.cut;
-            members = Some(if all.len() > LARGE {
+            members = Some(if all.len() > MAX_UNWINDOWED_OPERATIONS {
                 self.near_cut(&all, cut, judge).unwrap_or(all)
             } else {
                 all
@@ -146,25 +146,27 @@ impl<'h> CoreSearch<'_, 'h> {
         let mut part = self.part(&members, cut);
         let mut kept = vec![true; members.len()];
         let mut minimal = part.reduce(&mut kept, judge);
-        if part.cut != usize::MAX && !judge.is_late() {
+        if part.cut != usize::MAX && !judge.is_past_deadline() {
             // Restore the completions that the cut removed, provided that the history stays invalid.
             cut = std::mem::replace(&mut part.cut, usize::MAX);
             if judge.is_invalid(&part.history(&kept)) {
-                minimal = part.reduce(&mut kept, judge)
+                minimal = part.reduce(&mut kept, judge);
             } else {
-                part.cut = cut
+                part.cut = cut;
             }
         }
         let given_up = self.traces.gave_up();
-        let stopped = (!minimal || given_up).then(|| match judge.is_late() {
-            true => "shrinking reached its time limit".to_owned(),
-            false if given_up => {
+        let stopped = (!minimal || given_up).then(|| {
+            if judge.is_past_deadline() {
+                "shrinking reached its time limit".to_owned()
+            } else if given_up {
                 "shrinking stopped because too many operations depend on each other".to_owned()
+            } else {
+                format!(
+                    "the check timed out on {} of the smaller histories",
+                    judge.given_up
+                )
             }
-            false => format!(
-                "the check timed out on {} of the smaller histories",
-                judge.given_up
-            ),
         });
         let core = part.history(&kept);
         let members = members.iter().zip(&kept);
@@ -184,10 +186,10 @@ impl<'h> CoreSearch<'_, 'h> {
         })
     }
 
-    fn part(&self, members: &[u32], cut: usize) -> Part<'h> {
+    fn part(&self, members: &[u32], cut: usize) -> Subhistory<'h> {
         let is_named = |at: &u32| self.named.binary_search(at).is_ok();
         let operations = members.iter().map(|at| self.operations[*at as usize]);
-        Part {
+        Subhistory {
             whole: self.history,
             operations: operations.collect(),
             requirements: self.traces.within(members),
@@ -206,12 +208,12 @@ impl<'h> CoreSearch<'_, 'h> {
         part.history(&kept)
     }
 
-    fn is_invalid(&self, members: &[u32], cut: usize, judge: &mut Judge<'_>) -> bool {
+    fn is_invalid(&self, members: &[u32], cut: usize, judge: &mut Oracle<'_>) -> bool {
         let operations = members.iter().map(|at| &self.operations[*at as usize]);
         judge.is_invalid(&history_of(self.history, operations, cut))
     }
 
-    fn on_key(&self, judge: &mut Judge<'_>) -> Option<Vec<u32>> {
+    fn on_key(&self, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
         let key = self.key?;
         let all = (0..).zip(self.operations);
         let members: Vec<u32> = all
@@ -222,7 +224,7 @@ impl<'h> CoreSearch<'_, 'h> {
             .then_some(members)
     }
 
-    fn whole(&self, judge: &mut Judge<'_>) -> Option<Vec<u32>> {
+    fn whole(&self, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
         let members: Vec<u32> = (0..self.operations.len() as u32).collect();
         self.is_invalid(&members, usize::MAX, judge)
             .then_some(members)
@@ -230,7 +232,7 @@ impl<'h> CoreSearch<'_, 'h> {
 
     /// Returns the operations that the verdict mentions and their dependencies if they are invalid, and otherwise an
     /// invalid window around them.
-    fn near_named(&self, judge: &mut Judge<'_>) -> Option<Vec<u32>> {
+    fn near_named(&self, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
         if self.named.is_empty() {
             return None;
         }
@@ -251,7 +253,7 @@ impl<'h> CoreSearch<'_, 'h> {
     }
 
     /// Returns an invalid window around the completion that makes `all` invalid.
-    fn near_cut(&self, all: &[u32], cut: usize, judge: &mut Judge<'_>) -> Option<Vec<u32>> {
+    fn near_cut(&self, all: &[u32], cut: usize, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
         let last = |at: &&u32| match cut {
             usize::MAX => true,
             cut => self.operations[**at as usize].completed_at == Some(cut - 1),
@@ -266,22 +268,22 @@ impl<'h> CoreSearch<'_, 'h> {
         all: &[u32],
         places: &[u32],
         cut: usize,
-        judge: &mut Judge<'_>,
+        judge: &mut Oracle<'_>,
     ) -> Option<Vec<u32>> {
-        let mut reach = AROUND;
-        while reach < all.len() && !judge.is_late() {
+        let mut radius = INITIAL_WINDOW;
+        while radius < all.len() && !judge.is_past_deadline() {
             let mut near: BTreeSet<u32> = BTreeSet::new();
             for place in places {
                 let at = all.partition_point(|other| other < place);
-                let end = all.len().min(at + reach);
-                near.extend(&all[at.saturating_sub(reach)..end]);
+                let end = all.len().min(at + radius);
+                near.extend(&all[at.saturating_sub(radius)..end]);
             }
             let near: Vec<u32> = near.into_iter().collect();
             let opened = self.traces.open(&near, all.len() / 2)?;
             if self.is_invalid(&opened, cut, judge) {
                 return Some(opened);
             }
-            reach *= MORE;
+            radius *= WINDOW_GROWTH;
         }
         None
     }

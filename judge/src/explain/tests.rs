@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// The state of every kind of object. Each history uses only one kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Thing {
+struct State {
     register: Value,
     items: Vec<Value>,
     held: bool,
@@ -32,7 +32,7 @@ enum Kind {
     Set,
 }
 
-impl Thing {
+impl State {
     const EMPTY: Self = Self {
         register: Value::Nil,
         items: Vec::new(),
@@ -83,7 +83,7 @@ impl Thing {
 
 /// Wraps the state as a [`Model`] of one kind of object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Judge<const KIND: usize>(Thing);
+struct TestModel<const KIND: usize>(State);
 
 const KINDS: [Kind; 7] = [
     Kind::Register,
@@ -95,7 +95,7 @@ const KINDS: [Kind; 7] = [
     Kind::Set,
 ];
 
-impl<const KIND: usize> Model for Judge<KIND> {
+impl<const KIND: usize> Model for TestModel<KIND> {
     const TRACEABLE: bool = true;
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
@@ -171,7 +171,7 @@ struct Client {
 /// Generates a linearizable history of one object.
 fn legal(kind: Kind, rng: &mut Pcg64) -> History {
     let mut history = History::default();
-    let mut thing = Thing::EMPTY;
+    let mut state = State::EMPTY;
     let mut clients: Vec<Client> = (0..3)
         .map(|process| Client {
             process,
@@ -210,7 +210,7 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
                 client.holds = false;
             }
             Some((op, None)) => {
-                let given = thing.apply(&op, kind);
+                let given = state.apply(&op, kind);
                 client.open = Some((op, Some(given)));
             }
             Some((op, Some(Some(_)))) if rng.random_bool(0.1) => {
@@ -243,14 +243,14 @@ fn is_legal<const KIND: usize>(operations: &[Operation<'_>]) -> bool {
         deadline: Instant::now() + Duration::from_secs(20),
         configurations: 1_000_000,
     };
-    match refute(&Judge::<KIND>(Thing::EMPTY), operations, limits) {
+    match refute(&TestModel::<KIND>(State::EMPTY), operations, limits) {
         Refutation::Proven(_) => false,
         Refutation::Found(_) => true,
         Refutation::Open(why) => panic!("{why}"),
     }
 }
 
-fn parts_of_legal_histories_are_legal<const KIND: usize>(histories: u64) {
+fn subhistories_of_legal_histories_are_legal<const KIND: usize>(histories: u64) {
     let mut smaller = 0;
     for seed in 0..histories {
         let mut rng = Pcg64::seed_from_u64(seed * 7 + KIND as u64);
@@ -278,34 +278,34 @@ fn parts_of_legal_histories_are_legal<const KIND: usize>(histories: u64) {
 }
 
 #[test]
-fn parts_of_legal_histories_of_registers_are_legal() {
-    parts_of_legal_histories_are_legal::<0>(300);
+fn subhistories_of_legal_histories_of_registers_are_legal() {
+    subhistories_of_legal_histories_are_legal::<0>(300);
 }
 
 #[test]
-fn parts_of_legal_histories_of_texts_are_legal() {
-    parts_of_legal_histories_are_legal::<1>(300);
+fn subhistories_of_legal_histories_of_strings_are_legal() {
+    subhistories_of_legal_histories_are_legal::<1>(300);
 }
 
 #[test]
-fn parts_of_legal_histories_of_queues_and_stacks_are_legal() {
-    parts_of_legal_histories_are_legal::<2>(200);
-    parts_of_legal_histories_are_legal::<3>(200);
+fn subhistories_of_legal_histories_of_queues_and_stacks_are_legal() {
+    subhistories_of_legal_histories_are_legal::<2>(200);
+    subhistories_of_legal_histories_are_legal::<3>(200);
 }
 
 #[test]
-fn parts_of_legal_histories_of_locks_are_legal() {
-    parts_of_legal_histories_are_legal::<4>(300);
+fn subhistories_of_legal_histories_of_locks_are_legal() {
+    subhistories_of_legal_histories_are_legal::<4>(300);
 }
 
 #[test]
-fn parts_of_legal_histories_of_counters_and_sets_are_legal() {
-    parts_of_legal_histories_are_legal::<5>(200);
-    parts_of_legal_histories_are_legal::<6>(200);
+fn subhistories_of_legal_histories_of_counters_and_sets_are_legal() {
+    subhistories_of_legal_histories_are_legal::<5>(200);
+    subhistories_of_legal_histories_are_legal::<6>(200);
 }
 
 #[test]
-fn a_place_tells_states_that_do_not_fit_from_those_that_fit_in_vain() {
+fn the_frontier_separates_contradicting_states_from_dead_ends() {
     let enqueue = |value: i64| Op::Enqueue {
         key: Key::Int(1),
         value: value.into(),
@@ -334,7 +334,7 @@ fn a_place_tells_states_that_do_not_fit_from_those_that_fit_in_vain() {
     event(1, one(), dequeue());
     event(2, one(), dequeue());
     let operations = history.operations().unwrap();
-    let found = frontier(&Judge::<2>(Thing::EMPTY), &operations, 3).unwrap();
+    let found = frontier(&TestModel::<2>(State::EMPTY), &operations, 3).unwrap();
     assert_eq!((found.order, found.before), (vec![0, 1, 2], 3));
     assert_eq!((found.states.len(), found.fitting.len()), (1, 1));
     assert!(found.states[0].contains("[2]") && found.fitting[0].contains("[1 2]"));

@@ -20,8 +20,8 @@
 //! A history may have millions of operations while a violation involves only a few, so dependencies are computed
 //! lazily.
 
-use super::trace::{Objects, Trace, Who, leave, meet};
-use super::undone::Undone;
+use super::effects::{Dependency, Effect, Objects, observed_effects, produced_effects};
+use super::overwrites::Overwrites;
 use crate::Key;
 use crate::history::Operation;
 use crate::model::Model;
@@ -31,21 +31,21 @@ use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 
 /// Maximum total number of operations to visit while computing dependencies.
-const WORK_MAX: usize = 30_000_000;
+const MAX_WORK: usize = 30_000_000;
 /// Maximum number of overwritten writes to consider as the source of a stale value. The latest are used.
-const SOURCES_MAX: usize = 16;
+const MAX_SOURCES: usize = 16;
 
 /// The dependencies between the operations of a history.
 pub struct Traces<'o, 'a> {
     operations: &'o [Operation<'a>],
     objects: Objects<'a>,
-    undone: Undone<'a>,
+    overwrites: Overwrites<'a>,
     hasher: RandomState,
     /// The effects of operations with a known outcome, sorted by effect and invocation order.
     ended: Vec<Mark>,
     /// The effects of operations with an unknown outcome, in the same order.
     unknown: Vec<Mark>,
-    known: RefCell<HashMap<u32, Rc<Needs>>>,
+    known: RefCell<HashMap<u32, Rc<Dependencies>>>,
     work: Cell<usize>,
     /// The object of each operation, if the model is not traceable.
     untraceable: Option<Vec<Option<Key>>>,
@@ -55,15 +55,15 @@ pub struct Traces<'o, 'a> {
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     /// The hash of the effect. A collision is harmless: it only adds dependencies.
-    trace: u64,
+    effect: u64,
     at: u32,
     /// The latest completion among the producers of this effect, up to and including this one.
-    all_ended: u32,
+    latest_completion: u32,
 }
 
 /// The dependencies of one operation.
 #[derive(Debug, Default)]
-struct Needs {
+struct Dependencies {
     all: Vec<u32>,
     /// Groups of operations, of which at least one member each is required.
     one: Vec<Vec<u32>>,
@@ -71,7 +71,7 @@ struct Needs {
 
 impl<'o, 'a> Traces<'o, 'a> {
     pub fn of(operations: &'o [Operation<'a>]) -> Self {
-        let objects = Objects::of(operations);
+        let objects = Objects::new(operations);
         let hasher = RandomState::new();
         let (mut ended, mut unknown) = (Vec::new(), Vec::new());
         for (at, operation) in operations.iter().enumerate() {
@@ -80,35 +80,35 @@ impl<'o, 'a> Traces<'o, 'a> {
             } else {
                 &mut ended
             };
-            leave(operation, &objects, &mut |trace| {
+            produced_effects(operation, &objects, &mut |effect| {
                 marks.push(Mark {
-                    trace: hasher.hash_one(trace),
+                    effect: hasher.hash_one(effect),
                     at: at as u32,
-                    all_ended: 0,
+                    latest_completion: 0,
                 });
             });
         }
         for marks in [&mut ended, &mut unknown] {
-            marks.sort_unstable_by_key(|mark| (mark.trace, mark.at));
+            marks.sort_unstable_by_key(|mark| (mark.effect, mark.at));
         }
         let mut before: Option<Mark> = None;
         for mark in &mut ended {
             let end = operations[mark.at as usize].completed_at;
-            let same = before.filter(|before| before.trace == mark.trace);
-            mark.all_ended = same
-                .map_or(0, |before| before.all_ended)
+            let same = before.filter(|before| before.effect == mark.effect);
+            mark.latest_completion = same
+                .map_or(0, |before| before.latest_completion)
                 .max(end.unwrap_or_default() as u32);
             before = Some(*mark);
         }
         Self {
-            undone: Undone::of(operations, &objects),
+            overwrites: Overwrites::new(operations, &objects),
             operations,
             objects,
             hasher,
             ended,
             unknown,
             known: RefCell::default(),
-            work: Cell::new(WORK_MAX),
+            work: Cell::new(MAX_WORK),
             untraceable: None,
         }
     }
@@ -182,7 +182,7 @@ impl<'o, 'a> Traces<'o, 'a> {
 
     /// Returns `members` and their transitive dependencies, sorted. Returns `None` if there are more than `max_len`, or
     /// if the work limit is reached.
-    pub fn open(&self, members: &[u32], most: usize) -> Option<Vec<u32>> {
+    pub fn open(&self, members: &[u32], max_len: usize) -> Option<Vec<u32>> {
         let mut kept: HashSet<u32> = members.iter().copied().collect();
         let mut todo = members.to_vec();
         while let Some(at) = todo.pop() {
@@ -193,7 +193,7 @@ impl<'o, 'a> Traces<'o, 'a> {
                 .filter_map(|group| group.last());
             let wanted: Vec<u32> = needs.all.iter().chain(lasts).copied().collect();
             todo.extend(wanted.into_iter().filter(|other| kept.insert(*other)));
-            if kept.len() > most || self.gave_up() {
+            if kept.len() > max_len || self.gave_up() {
                 return None;
             }
         }
@@ -211,7 +211,7 @@ impl<'o, 'a> Traces<'o, 'a> {
             let all: Option<Vec<u32>> = needs.all.iter().map(place).collect();
             let one = needs.one.iter();
             let one = one.map(|group| group.iter().filter_map(place).collect());
-            all.map(|all| Needs {
+            all.map(|all| Dependencies {
                 all,
                 one: one.collect(),
             })
@@ -219,19 +219,19 @@ impl<'o, 'a> Traces<'o, 'a> {
         Requirements(needs.collect())
     }
 
-    fn needs(&self, at: u32) -> Rc<Needs> {
+    fn needs(&self, at: u32) -> Rc<Dependencies> {
         if let Some(known) = self.known.borrow().get(&at) {
             return Rc::clone(known);
         }
         let operation = &self.operations[at as usize];
-        let mut needs = Needs::default();
-        let is_all = meet(operation, &self.objects, &mut |trace, who| {
-            self.require(at, trace, who, &mut needs);
+        let mut needs = Dependencies::default();
+        let is_complete = observed_effects(operation, &self.objects, &mut |effect, dependency| {
+            self.require(at, effect, dependency, &mut needs);
         });
         if let Some(objects) = &self.untraceable {
             needs.all = self.changes_before(at as usize, objects);
         }
-        if !is_all {
+        if !is_complete {
             self.work.set(0);
         }
         needs.all.sort_unstable();
@@ -241,40 +241,47 @@ impl<'o, 'a> Traces<'o, 'a> {
         needs
     }
 
-    fn require(&self, at: u32, trace: Trace<'a>, who: Who, needs: &mut Needs) {
+    fn require(
+        &self,
+        at: u32,
+        effect: Effect<'a>,
+        dependency: Dependency,
+        needs: &mut Dependencies,
+    ) {
         self.spend(1);
         let own = &self.operations[at as usize];
-        let hash = self.hasher.hash_one(trace);
-        let [ended, unknown] = [&self.ended, &self.unknown].map(|marks| of_trace(marks, hash));
+        let hash = self.hasher.hash_one(effect);
+        let [ended, unknown] =
+            [&self.ended, &self.unknown].map(|marks| marks_of_effect(marks, hash));
         if ended.is_empty() && unknown.is_empty() {
             // An effect without a producer adds no dependency.
             return;
         }
-        let left = Left {
+        let left = Producers {
             traces: self,
             at,
             ended,
             unknown,
         };
         let own_end = own.completed_at.unwrap_or(usize::MAX);
-        match who {
-            Who::Takers => {
-                let until = self.undone.next_after(own, &trace);
+        match dependency {
+            Dependency::Consumers => {
+                let until = self.overwrites.next_after(own, &effect);
                 needs.all.extend(left.between(own.invoked_at, until));
             }
-            Who::Last => needs.all.extend(left.last_before(own.invoked_at)),
-            Who::Next => needs.all.extend(left.first_after(own.invoked_at)),
-            Who::Possible | Who::IfPossible => {
-                let since = self.undone.last_before(own, &trace);
+            Dependency::Last => needs.all.extend(left.last_before(own.invoked_at)),
+            Dependency::Next => needs.all.extend(left.first_after(own.invoked_at)),
+            Dependency::Possible | Dependency::IfPossible => {
+                let since = self.overwrites.last_before(own, &effect);
                 let before = needs.all.len();
                 needs.all.extend(left.between(since.unwrap_or(0), own_end));
-                if needs.all.len() == before && who == Who::Possible {
+                if needs.all.len() == before && dependency == Dependency::Possible {
                     let sources = left.latest(own_end);
                     let [source, ..] = sources[..] else { return };
                     needs.one.push(sources);
                     if self.operations[source as usize].failure().is_none() {
-                        let undone = since.and_then(|begin| self.begun_at(begin));
-                        needs.all.extend(undone.filter(|by| *by != at));
+                        let overwriter = since.and_then(|begin| self.begun_at(begin));
+                        needs.all.extend(overwriter.filter(|by| *by != at));
                     }
                 }
             }
@@ -292,14 +299,14 @@ impl<'o, 'a> Traces<'o, 'a> {
     }
 }
 
-fn of_trace(marks: &[Mark], trace: u64) -> &[Mark] {
-    let first = marks.partition_point(|mark| mark.trace < trace);
+fn marks_of_effect(marks: &[Mark], effect: u64) -> &[Mark] {
+    let first = marks.partition_point(|mark| mark.effect < effect);
     let marks = &marks[first..];
-    &marks[..marks.partition_point(|mark| mark.trace == trace)]
+    &marks[..marks.partition_point(|mark| mark.effect == effect)]
 }
 
 /// The producers of one effect, as seen by an operation that observes it.
-struct Left<'t, 'o, 'a> {
+struct Producers<'t, 'o, 'a> {
     traces: &'t Traces<'o, 'a>,
     /// The observing operation, which is excluded from the results.
     at: u32,
@@ -307,7 +314,7 @@ struct Left<'t, 'o, 'a> {
     unknown: &'t [Mark],
 }
 
-impl<'a> Left<'_, '_, 'a> {
+impl<'a> Producers<'_, '_, 'a> {
     fn operation(&self, mark: &Mark) -> &Operation<'a> {
         &self.traces.operations[mark.at as usize]
     }
@@ -325,7 +332,7 @@ impl<'a> Left<'_, '_, 'a> {
     fn between(&self, from: usize, to: usize) -> Vec<u32> {
         let mut found: Vec<u32> = Vec::new();
         let ended = self.begun(self.ended, to).iter().rev();
-        for mark in ended.take_while(|mark| mark.all_ended as usize >= from) {
+        for mark in ended.take_while(|mark| mark.latest_completion as usize >= from) {
             self.traces.spend(1);
             let in_time = self.operation(mark).completed_at >= Some(from);
             found.extend((in_time && self.happened(mark)).then_some(mark.at));
@@ -343,14 +350,14 @@ impl<'a> Left<'_, '_, 'a> {
         let (mut found, mut failed) = (Vec::new(), Vec::new());
         for mark in self.begun(self.ended, before).iter().rev() {
             self.traces.spend(1);
-            let of_its_kind = match self.operation(mark).failure() {
+            let bucket = match self.operation(mark).failure() {
                 None => &mut found,
                 Some(_) => &mut failed,
             };
-            if mark.at != self.at && of_its_kind.len() < SOURCES_MAX {
-                of_its_kind.push(mark.at);
+            if mark.at != self.at && bucket.len() < MAX_SOURCES {
+                bucket.push(mark.at);
             }
-            if found.len() == SOURCES_MAX || self.traces.gave_up() {
+            if found.len() == MAX_SOURCES || self.traces.gave_up() {
                 break;
             }
         }
@@ -382,7 +389,7 @@ impl<'a> Left<'_, '_, 'a> {
 /// The dependencies within a subhistory, by position in it. `None` marks an operation that requires one outside the
 /// subhistory.
 #[derive(Debug)]
-pub struct Requirements(Vec<Option<Needs>>);
+pub struct Requirements(Vec<Option<Dependencies>>);
 
 impl Requirements {
     /// Removes from `kept` every operation with a missing dependency, until none is left.
@@ -488,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_goes_with_the_write_that_it_saw_and_with_no_other() {
+    fn a_read_depends_only_on_the_write_that_it_saw() {
         let history = history(&[
             (0, write(1), DONE),
             (1, write(2), DONE),
@@ -499,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn of_equal_writes_a_read_keeps_every_one_that_it_may_have_seen() {
+    fn a_read_depends_on_every_equal_write_that_it_may_have_seen() {
         // The first write is overwritten before the read begins. The write with an unknown outcome never is.
         let history = history(&[
             (0, write(1), DONE),
@@ -533,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cas_does_not_explain_what_it_found() {
+    fn a_cas_is_not_the_source_of_its_own_read() {
         let cas = Op::Cas {
             key: key(),
             from: 1.into(),
@@ -544,7 +551,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_wrote_requires_nobody_and_what_was_refused_requires_the_refusal() {
+    fn an_unwritten_value_has_no_dependency_and_a_failed_write_is_one() {
         let refused = Phase::Fail(Reason::new("refused"));
         let history = history(&[
             (0, write(3), DONE),
@@ -557,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_is_taken_and_given_back_together() {
+    fn acquire_and_release_depend_on_each_other() {
         let acquire = || Op::Acquire {
             key: key(),
             owner: Value::Nil,
@@ -578,7 +585,7 @@ mod tests {
     }
 
     #[test]
-    fn an_element_of_a_queue_stays_with_who_took_it_and_who_may_have() {
+    fn an_enqueue_depends_on_every_dequeue_that_may_have_taken_its_element() {
         let enqueue = |value: i64| Op::Enqueue {
             key: key(),
             value: value.into(),
@@ -601,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_is_read_with_all_that_was_added() {
+    fn a_counter_read_depends_on_all_earlier_adds() {
         let add = || Op::Add {
             key: key(),
             value: 1,
@@ -617,7 +624,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_read_with_its_pieces() {
+    fn a_string_read_depends_on_the_writes_of_its_parts() {
         let concat = |suffix: &str| Op::Concat {
             key: key(),
             suffix: suffix.into(),

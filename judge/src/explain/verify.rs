@@ -16,11 +16,11 @@ use std::time::Instant;
 /// Maximum number of operations for which every order is tried. Nine have fewer than a million orders.
 pub const ORDERS_MAX: usize = 9;
 /// Maximum number of operations for the independent search.
-const SEARCHED_MAX: usize = 4096;
+const MAX_SEARCHED_OPERATIONS: usize = 4096;
 /// Maximum number of bytes of state that the independent search may store.
-const STATES_MAX: usize = 32 << 20;
+const MAX_STATE_BYTES: usize = 32 << 20;
 /// Number of steps between deadline checks.
-const CLOCK_EVERY: u64 = 256;
+const DEADLINE_CHECK_INTERVAL: u64 = 256;
 
 /// The reason why an order of operations is not a linearization.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,8 +69,8 @@ pub fn linearization<M: Model>(
     order: &[usize],
 ) -> Result<M, Flaw> {
     let order = order.iter().copied();
-    let held = linearization_while(initial, operations, order, || true)?;
-    Ok(held.expect("the check is never cancelled"))
+    let final_state = linearization_while(initial, operations, order, || true)?;
+    Ok(final_state.expect("the check is never cancelled"))
 }
 
 /// Like [`linearization`], but calls `should_continue` periodically and returns `Ok(None)` once it returns false.
@@ -78,19 +78,19 @@ pub fn linearization_while<M: Model>(
     initial: &M,
     operations: &[Operation<'_>],
     order: impl Iterator<Item = usize>,
-    mut goes_on: impl FnMut() -> bool,
+    mut should_continue: impl FnMut() -> bool,
 ) -> Result<Option<M>, Flaw> {
-    let mut there = vec![false; operations.len()];
+    let mut included = vec![false; operations.len()];
     let mut state = initial.clone();
     // The operation that was invoked last, among those visited so far.
     let mut latest: Option<&Operation<'_>> = None;
-    for (place, at) in order.enumerate() {
-        if (place + 1).is_multiple_of(CLOCK_EVERY as usize) && !goes_on() {
+    for (position, at) in order.enumerate() {
+        if (position + 1).is_multiple_of(DEADLINE_CHECK_INTERVAL as usize) && !should_continue() {
             return Ok(None);
         }
-        let operation = operations.get(at).ok_or(Flaw::Unknown(place))?;
+        let operation = operations.get(at).ok_or(Flaw::Unknown(position))?;
         let index = operation.invocation.index;
-        if std::mem::replace(&mut there[at], true) {
+        if std::mem::replace(&mut included[at], true) {
             return Err(Flaw::Twice(index));
         }
         if operation.failure().is_some() {
@@ -112,8 +112,8 @@ pub fn linearization_while<M: Model>(
     }
     let missing = operations
         .iter()
-        .zip(there)
-        .find(|(operation, there)| operation.is_ok() && !there);
+        .zip(included)
+        .find(|(operation, included)| operation.is_ok() && !included);
     match missing {
         Some((operation, _)) => Err(Flaw::Missing(operation.invocation.index)),
         None => Ok(Some(state)),
@@ -127,7 +127,7 @@ pub fn refute<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limit
             initial,
             operations,
             order: Vec::new(),
-            there: [false; ORDERS_MAX],
+            included: [false; ORDERS_MAX],
         };
         return if orders.any_is_legal(initial) {
             Refutation::Found(orders.order)
@@ -146,7 +146,7 @@ struct AllOrders<'o, 'a, M> {
     initial: &'o M,
     operations: &'o [Operation<'a>],
     order: Vec<usize>,
-    there: [bool; ORDERS_MAX],
+    included: [bool; ORDERS_MAX],
 }
 
 impl<M: Model> AllOrders<'_, '_, M> {
@@ -156,19 +156,19 @@ impl<M: Model> AllOrders<'_, '_, M> {
             return true;
         }
         for (at, operation) in self.operations.iter().enumerate() {
-            if self.there[at] || operation.failure().is_some() {
+            if self.included[at] || operation.failure().is_some() {
                 continue;
             }
             let Some(next) = state.step(operation.op(), operation.ret()) else {
                 continue;
             };
-            self.there[at] = true;
+            self.included[at] = true;
             self.order.push(at);
             if self.any_is_legal(&next) {
                 return true;
             }
             self.order.pop();
-            self.there[at] = false;
+            self.included[at] = false;
         }
         false
     }
@@ -187,7 +187,7 @@ struct Frame<M> {
 
 /// Depth-first search in which an operation may be next if all of its real-time predecessors are linearized.
 fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -> Refutation {
-    if operations.len() > SEARCHED_MAX {
+    if operations.len() > MAX_SEARCHED_OPERATIONS {
         return Refutation::Open(format!(
             "{} operations are too many for an independent search",
             operations.len()
@@ -204,10 +204,10 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
     }];
     let (mut steps, mut bytes) = (0u64, 0);
     while let Some(frame) = path.last_mut() {
-        let undone = |at: &usize| operations[*at].is_ok() && !has(&frame.done, *at);
+        let is_outstanding = |at: &usize| operations[*at].is_ok() && !has(&frame.done, *at);
         // Operations invoked after the earliest outstanding completion cannot be next.
         let first_end = (0..operations.len())
-            .filter(undone)
+            .filter(is_outstanding)
             .filter_map(|at| operations[at].completed_at)
             .min();
         let Some(first_end) = first_end else {
@@ -225,7 +225,7 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
         };
         frame.next = at + 1;
         steps += 1;
-        if steps.is_multiple_of(CLOCK_EVERY) && Instant::now() > limits.deadline {
+        if steps.is_multiple_of(DEADLINE_CHECK_INTERVAL) && Instant::now() > limits.deadline {
             return Refutation::Open("the independent search timed out".to_owned());
         }
         let Some(state) = frame.state.step(operations[at].op(), operations[at].ret()) else {
@@ -238,7 +238,7 @@ fn search<M: Model>(initial: &M, operations: &[Operation<'_>], limits: Limits) -
         }
         // The configuration is stored twice: in `tried` and in `path`.
         bytes += 2 * (state.memory() + size_of_val(&*done));
-        if tried.len() > limits.configurations || bytes > STATES_MAX {
+        if tried.len() > limits.configurations || bytes > MAX_STATE_BYTES {
             return Refutation::Open(format!(
                 "the independent search reached its memory limit after {} configurations",
                 tried.len()

@@ -5,7 +5,7 @@ use crate::kafka::request::{Request, is_request};
 use crate::{Event, Mop, Op, Ret, Seen, Value};
 
 /// Maximum number of list elements to print. A longer list is abbreviated to its last elements.
-const ITEMS_MAX: usize = 8;
+const MAX_LIST_ITEMS: usize = 8;
 
 /// Describes an operation for use in a sentence: its process, action, time span and history index.
 pub fn told(operation: &Operation<'_>) -> String {
@@ -94,7 +94,7 @@ pub fn label(operation: &Operation<'_>) -> String {
         Some(Ret::Map(entries)) => balances(entries),
         Some(Ret::Done | Ret::Txn(_)) | None => String::new(),
     };
-    let asks = |name: &str| {
+    let with_result = |name: &str| {
         if operation.is_ok() {
             format!("{name} {seen}")
         } else {
@@ -111,21 +111,21 @@ pub fn label(operation: &Operation<'_>) -> String {
         Op::Enqueue { value, .. } => format!("enqueue {value}"),
         Op::Push { value, .. } => format!("push {value}"),
         Op::Publish { value, .. } => format!("publish {value}"),
-        Op::Watch { after, .. } => asks(&format!("after {after}:")),
+        Op::Watch { after, .. } => with_result(&format!("after {after}:")),
         Op::Delete { .. } => "delete".to_owned(),
         Op::Acquire { owner, .. } if seen.is_empty() => format!("acquire{}", for_owner(owner)),
         Op::Acquire { owner, .. } => format!("acquire{} #{seen}", for_owner(owner)),
         Op::Release { owner, .. } => format!("release{}", for_owner(owner)),
         Op::Transfer { from, to, amount } => format!("move {amount}: {from}→{to}"),
         Op::Txn { ops } => steps(ops, operation.ret()),
-        Op::List { .. } | Op::ReadAll { .. } => asks("read"),
-        Op::Send { value, .. } => asks(&format!("send {value} at")),
-        Op::Poll { from, .. } => asks(&format!("poll from {from}:")),
+        Op::List { .. } | Op::ReadAll { .. } => with_result("read"),
+        Op::Send { value, .. } => with_result(&format!("send {value} at")),
+        Op::Poll { from, .. } => with_result(&format!("poll from {from}:")),
         Op::Call { text, .. } => match operation.ret() {
             Some(Ret::Value(Value::Text(output))) => format!("{text} → {output}"),
             _ => text.to_string(),
         },
-        op => asks(op.name()),
+        op => with_result(op.name()),
     }
 }
 
@@ -147,7 +147,7 @@ pub fn steps(ops: &[Mop], ret: Option<&Ret>) -> String {
 }
 
 pub fn list(items: &[i64]) -> String {
-    let shown = items.len().saturating_sub(ITEMS_MAX);
+    let shown = items.len().saturating_sub(MAX_LIST_ITEMS);
     let mut texts: Vec<String> = Vec::new();
     if shown > 0 {
         texts.push(format!("({shown} more)"));
@@ -158,15 +158,15 @@ pub fn list(items: &[i64]) -> String {
 
 /// Formats records as `[7 at 0, 9 at 1]`. A long list is abbreviated to its first and last record.
 fn records(polled: &[(crate::Key, Value)]) -> String {
-    let told = |(offset, value): &(crate::Key, Value)| format!("{value} at {offset}");
+    let record = |(offset, value): &(crate::Key, Value)| format!("{value} at {offset}");
     match polled {
         [first, between @ .., last] if between.len() > 2 => format!(
             "[{}, ({} more), {}]",
-            told(first),
+            record(first),
             between.len(),
-            told(last)
+            record(last)
         ),
-        few => format!("[{}]", Vec::from_iter(few.iter().map(told)).join(", ")),
+        few => format!("[{}]", Vec::from_iter(few.iter().map(record)).join(", ")),
     }
 }
 
@@ -271,8 +271,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_are_told_without_the_names_of_types() {
-        for (debug, told) in [
+    fn states_are_formatted_without_type_names() {
+        for (debug, expected) in [
             ("FifoQueue { values: [Int(1), Int(2)] }", "[1 2]"),
             ("Mutex { holder: Some(Int(3)) }", "holder 3"),
             ("Mutex { holder: None }", "holder none"),
@@ -288,7 +288,7 @@ mod tests {
             ),
             ("PrintInt(7)", "PrintInt(7)"),
         ] {
-            assert_eq!(plain(debug), told);
+            assert_eq!(plain(debug), expected);
         }
     }
 }

@@ -19,7 +19,7 @@ use serde_json::Value as Json;
 
 /// A generous estimate of the bytes that a checker allocates per operation: the paired events plus one or two map
 /// entries.
-const HELD_PER_OPERATION: usize = 256;
+const BYTES_PER_OPERATION: usize = 256;
 
 /// Violations grouped by kind. Only the count and the worst example of each kind are kept.
 #[derive(Debug)]
@@ -29,8 +29,8 @@ pub(crate) struct Findings {
 
 #[derive(Debug)]
 struct Violations {
-    figure: &'static str,
-    many: &'static str,
+    detail_key: &'static str,
+    plural: &'static str,
     count: u64,
     worst: Option<(u128, Case)>,
 }
@@ -46,9 +46,9 @@ impl Findings {
     /// Declares the kinds of violation, most severe first. Each has the key of its count in the verdict's details, and
     /// the phrase that follows the count when there are several.
     pub fn of(kinds: &[(&'static str, &'static str)]) -> Self {
-        let kinds = kinds.iter().map(|&(figure, many)| Violations {
-            figure,
-            many,
+        let kinds = kinds.iter().map(|&(detail_key, plural)| Violations {
+            detail_key,
+            plural,
             count: 0,
             worst: None,
         });
@@ -58,16 +58,21 @@ impl Findings {
     }
 
     /// Records a violation. The first one of each kind is reported.
-    pub fn add(&mut self, figure: &'static str, case: impl FnOnce() -> Case) {
-        self.add_weighed(figure, 0, case);
+    pub fn add(&mut self, detail_key: &'static str, case: impl FnOnce() -> Case) {
+        self.add_weighed(detail_key, 0, case);
     }
 
     /// Records a violation. The first one with the greatest weight is reported for each kind.
-    pub fn add_weighed(&mut self, figure: &'static str, weight: u128, case: impl FnOnce() -> Case) {
+    pub fn add_weighed(
+        &mut self,
+        detail_key: &'static str,
+        weight: u128,
+        case: impl FnOnce() -> Case,
+    ) {
         let kind = self
             .kinds
             .iter_mut()
-            .find(|kind| kind.figure == figure)
+            .find(|kind| kind.detail_key == detail_key)
             .expect("the checker declared this kind of violation");
         kind.count += 1;
         if kind.worst.as_ref().is_none_or(|(worst, _)| weight > *worst) {
@@ -91,7 +96,7 @@ impl Findings {
             _ => otherwise(),
         };
         for kind in &self.kinds {
-            verdict = verdict.with(kind.figure, kind.count);
+            verdict = verdict.with(kind.detail_key, kind.count);
         }
         verdict
     }
@@ -102,7 +107,7 @@ impl Violations {
         let (_, case) = self.worst.as_ref()?;
         Some(match self.count {
             1 => case.text.clone(),
-            count => format!("{} ({count} {})", case.text, self.many),
+            count => format!("{} ({count} {})", case.text, self.plural),
         })
     }
 }
@@ -123,14 +128,14 @@ impl Case {
 pub(crate) fn examine(
     history: &History,
     budget: Budget,
-    judge: impl FnOnce(&[Operation<'_>], &mut Meter) -> Result<Verdict, Exhausted>,
+    check: impl FnOnce(&[Operation<'_>], &mut Meter) -> Result<Verdict, Exhausted>,
 ) -> Verdict {
     let mut meter = Meter::new(budget);
     let verdict = match history.operations() {
         Ok(operations) => meter
             .stage("scanning the operations")
-            .and_then(|()| meter.room::<[u8; HELD_PER_OPERATION]>(operations.len()))
-            .and_then(|()| judge(&operations, &mut meter))
+            .and_then(|()| meter.room::<[u8; BYTES_PER_OPERATION]>(operations.len()))
+            .and_then(|()| check(&operations, &mut meter))
             .unwrap_or_else(|exhausted| Verdict::unknown(exhausted.to_string())),
         Err(error) => Verdict::unknown(format!("not a history: {error}")),
     };
@@ -205,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn without_time_a_checker_says_so() {
+    fn a_timeout_is_reported_in_the_reason() {
         let budget = Budget {
             time: std::time::Duration::ZERO,
             ..Budget::default()

@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_a_circle_or_an_order() {
+    fn a_graph_has_either_a_cycle_or_a_topological_order() {
         let mut rng = rand_pcg::Pcg64::seed_from_u64(4);
         let mut found = 0;
         for _ in 0..2_000 {

@@ -7,7 +7,7 @@
 use super::accounts::{self, MapRead};
 use super::datum::Datum;
 use super::expected::{Expected, Shape};
-use super::line::{FINAL_FIELD, Line, Misfit, Who, unknown_kind};
+use super::line::{Actor, FINAL_FIELD, FieldError, Line, unknown_kind};
 use super::locks::Owners;
 use super::operations::{self, Context, is_steps, keyed, needs_value};
 use super::pairs::{Family, Pairs};
@@ -24,10 +24,10 @@ use crate::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 use std::sync::mpsc::SyncSender;
 
 /// Synthetic interval between events in a file without timestamps, so that diagrams have a width.
-const UNTIMED_STEP: u64 = 1_000_000;
+const UNTIMED_STEP_NS: u64 = 1_000_000;
 
 /// The first id for processes that replace crashed ones. It is above the ids that files normally use.
-const SUCCESSORS: u64 = 1_000_000;
+const FIRST_SUCCESSOR_ID: u64 = 1_000_000;
 
 pub struct Assembler {
     history: History,
@@ -66,10 +66,10 @@ pub struct Outlet {
 }
 
 /// Approximate number of events in each batch of a stream.
-const PART: usize = 512;
+const BATCH_SIZE: usize = 512;
 
 /// Maximum number of events that a stream buffers while it is unclear whether pairs are values.
-const MAX_AMBIGUOUS_EVENTS: usize = 64 * PART;
+const MAX_AMBIGUOUS_EVENTS: usize = 64 * BATCH_SIZE;
 
 /// The state of a process in the file.
 struct Client {
@@ -110,7 +110,7 @@ impl Assembler {
             clients: ByProcess::default(),
             next_index: 0,
             index: None,
-            next_successor: SUCCESSORS,
+            next_successor: FIRST_SUCCESSOR_ID,
             times: Times::new(format == Format::PorcupineLog),
             unread: Unread::default(),
             final_reads: Vec::new(),
@@ -149,14 +149,16 @@ impl Assembler {
 
     /// Rejects a file that consists of concatenated logs. Call this after the last event.
     pub fn in_order(&self, file: &str) -> Result<(), ReadError> {
-        self.times.joint().map_or(Ok(()), |backwards| {
-            Err(ReadError::Line {
-                file: file.to_owned(),
-                line: backwards.line,
-                column: 1,
-                problem: backwards.to_string(),
+        self.times
+            .concatenation_point()
+            .map_or(Ok(()), |backwards| {
+                Err(ReadError::Line {
+                    file: file.to_owned(),
+                    line: backwards.line,
+                    column: 1,
+                    problem: backwards.to_string(),
+                })
             })
-        })
     }
 
     /// Returns whether no event has been added yet.
@@ -164,10 +166,15 @@ impl Assembler {
         self.next_index == 0
     }
 
-    pub fn header(&mut self, header: Header, unknown: &[&str], number: u64) -> Result<(), Misfit> {
+    pub fn header(
+        &mut self,
+        header: Header,
+        unknown: &[&str],
+        number: u64,
+    ) -> Result<(), FieldError> {
         if !self.is_empty() {
             let problem = "a second header in the middle of the file";
-            return Err(Misfit::new("version", problem));
+            return Err(FieldError::new("version", problem));
         }
         self.history.sessions_only = header.is_of_sessions();
         if !self.has_model {
@@ -179,32 +186,32 @@ impl Assembler {
     }
 
     /// Adds the next event, which is on line `number` of the file.
-    pub fn take(&mut self, line: &Line<'_>, number: u64) -> Result<(), Misfit> {
+    pub fn take(&mut self, line: &Line<'_>, number: u64) -> Result<(), FieldError> {
         let index = line.index.unwrap_or(0).max(self.next_index);
         if index > i64::MAX.cast_unsigned() {
-            return Err(Misfit::new("index", "the index is too large"));
+            return Err(FieldError::new("index", "the index is too large"));
         }
         if let (Some(index), Some(before)) = (line.index, self.index)
             && index <= before
         {
-            return Err(Misfit::new(
+            return Err(FieldError::new(
                 "index",
                 format!("index {index} after index {before}: lines are duplicated or out of order"),
             ));
         }
         self.index = line.index.or(self.index);
-        let step = if self.exact { 0 } else { UNTIMED_STEP };
+        let step = if self.exact { 0 } else { UNTIMED_STEP_NS };
         self.times
             .take(line, number, step)
-            .map_err(|error| Misfit::new("time", error.to_string()))?;
+            .map_err(|error| FieldError::new("time", error.to_string()))?;
         self.unread.fields(&line.unknown, number);
         self.next_index = index;
-        let Who::Process(process) = line.who else {
+        let Actor::Process(process) = line.who else {
             // Do not mistake a client's results for nemesis events.
-            if line.who == Who::Named && line.kind == "ok" && operations::name(line.f).is_ok() {
+            if line.who == Actor::Named && line.kind == "ok" && operations::name(line.f).is_ok() {
                 let problem =
                     "this is a client's operation, but its process has a name; expected a number";
-                return Err(Misfit::new("process", problem));
+                return Err(FieldError::new("process", problem));
             }
             self.next_index += 1;
             self.history.nemesis.push(NemesisEvent {
@@ -212,7 +219,7 @@ impl Assembler {
                 time: self.times.latest(),
                 f: match line.f {
                     Datum::Nil => String::new(),
-                    f => f.said(),
+                    f => f.to_plain_string(),
                 },
                 value: match line.value {
                     None | Some(Datum::Nil) => serde_json::Value::Null,
@@ -232,7 +239,7 @@ impl Assembler {
         // The value may be absent, but a misspelled field name is an error.
         if line.value.is_none() && needs_value(line.kind, f) {
             if unread::meant("value", &line.unknown).is_some() {
-                return Err(Misfit::missing("value", &line.unknown));
+                return Err(FieldError::missing("value", &line.unknown));
             }
             self.unread.without_value(number);
         }
@@ -241,8 +248,8 @@ impl Assembler {
             "ok" | "fail" | "info" => self.complete(ProcessId(process), f, line),
             other => Err(unknown_kind(other)),
         }?;
-        if (self.sent + self.is_open.len()).is_multiple_of(PART) {
-            self.hand_on()
+        if (self.sent + self.is_open.len()).is_multiple_of(BATCH_SIZE) {
+            self.send_batch()
         } else {
             Ok(())
         }
@@ -259,7 +266,7 @@ impl Assembler {
     }
 
     /// Sends the events before the first pending invocation to the outlet, if there is one.
-    fn hand_on(&mut self) -> Result<(), Misfit> {
+    fn send_batch(&mut self) -> Result<(), FieldError> {
         let Some(outlet) = &self.outlet else {
             return Ok(());
         };
@@ -270,13 +277,13 @@ impl Assembler {
             let problem = format!(
                 "the operation of process {process} at index {index} is still open, and buffering the events after it exceeds the memory limit: complete it with an info event"
             );
-            return Err(Misfit::new("process", problem));
+            return Err(FieldError::new("process", problem));
         }
         if count == 0 || (self.pairs.is_waiting() && count < MAX_AMBIGUOUS_EVENTS) {
             return Ok(());
         }
         self.pairs.settle(&mut events[..count], self.sent);
-        let mut rest = Vec::with_capacity(events.len() - count + PART);
+        let mut rest = Vec::with_capacity(events.len() - count + BATCH_SIZE);
         rest.extend(events.drain(count..));
         let mut history = History {
             events: std::mem::replace(events, rest),
@@ -296,7 +303,7 @@ impl Assembler {
         outlet
             .parts
             .send(part)
-            .map_err(|_| Misfit::new("type", "the checker has stopped reading the stream"))
+            .map_err(|_| FieldError::new("type", "the checker has stopped reading the stream"))
     }
 
     fn invoke(
@@ -304,7 +311,7 @@ impl Assembler {
         process: ProcessId,
         f: &'static str,
         line: &Line<'_>,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), FieldError> {
         let name = match self.clients.get(process) {
             Some(Client {
                 open: Some(open), ..
@@ -317,7 +324,7 @@ impl Assembler {
                 }));
             }
             Some(client) if !client.crashed => client.name,
-            None if !(SUCCESSORS..self.next_successor).contains(&process.0) => process,
+            None if !(FIRST_SUCCESSOR_ID..self.next_successor).contains(&process.0) => process,
             _ => self.successor(),
         };
         let value = line.value.unwrap_or(Datum::Nil);
@@ -366,7 +373,7 @@ impl Assembler {
         f: &'static str,
         key: Option<Datum<'_>>,
         value: Datum<'_>,
-    ) -> Result<(Op, Option<Key>), Misfit> {
+    ) -> Result<(Op, Option<Key>), FieldError> {
         let pair = match key {
             None => keyed(f, value).filter(|_| !is_steps(value)),
             _ => None,
@@ -402,7 +409,7 @@ impl Assembler {
         key: Key,
         value: Datum<'_>,
         scope: Option<&Key>,
-    ) -> Result<Op, Misfit> {
+    ) -> Result<Op, FieldError> {
         // Some workloads name their transactions `read` or `write`.
         let f = match f {
             "read" | "write" if is_steps(value) => "txn",
@@ -428,7 +435,7 @@ impl Assembler {
         process: ProcessId,
         f: &'static str,
         line: &Line<'_>,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), FieldError> {
         let client = self
             .clients
             .get_mut(process)
@@ -462,13 +469,13 @@ impl Assembler {
                 index: invocation.index,
             };
             let field = if f == open.f { "key" } else { "f" };
-            return Err(Misfit::new(field, error.to_string()));
+            return Err(FieldError::new(field, error.to_string()));
         }
         let value = line.value.unwrap_or(Datum::Nil);
         let reason = || {
             Reason::new(match (line.error, value) {
-                (Some(error), _) => error.said(),
-                (None, Datum::Word(_)) if line.kind == "info" => value.said(),
+                (Some(error), _) => error.to_plain_string(),
+                (None, Datum::Word(_)) if line.kind == "info" => value.to_plain_string(),
                 _ => "unstated".to_owned(),
             })
         };
@@ -496,14 +503,14 @@ impl Assembler {
         let (op, phase) = match line.kind {
             "fail" => (op, Phase::Fail(reason())),
             _ if f == "drain" => {
-                return self.drained(name, open, independent_key.is_some(), line.kind, value);
+                return self.expand_drain(name, open, independent_key.is_some(), line.kind, value);
             }
             "info" => (op, Phase::Info(reason())),
             _ if f == "insert" => (op, Phase::Ok(Ret::Done)),
             _ if lock_argument.is_some_and(|argument| argument == value.to_value()) => {
                 (op, Phase::Ok(Ret::Done))
             }
-            _ => self.answered(process, open, independent_key.as_ref(), op, value)?,
+            _ => self.apply_result(process, open, independent_key.as_ref(), op, value)?,
         };
         if independent_key.is_some() {
             self.complete_pair(open, &phase, value);
@@ -548,21 +555,21 @@ impl Assembler {
 
     /// Returns the operation as refined by its result, and its outcome. Also updates the invocation to match.
     #[inline]
-    fn answered(
+    fn apply_result(
         &mut self,
         process: ProcessId,
         open: Open,
         scope: Option<&Key>,
         op: Op,
         value: Datum<'_>,
-    ) -> Result<(Op, Phase), Misfit> {
+    ) -> Result<(Op, Phase), FieldError> {
         let value = match scope {
             None => value,
             Some(key) => match value.exactly() {
                 Some([on, value]) if *key == operations::key(on)? => value,
                 _ if !op.gives_nothing() || keyed(open.f, value).is_some() => {
                     let what = format!("[{key} ...], with the key of its invocation");
-                    return Err(Misfit::expected("value", &what, value));
+                    return Err(FieldError::expected("value", &what, value));
                 }
                 _ => value,
             },
@@ -597,7 +604,7 @@ impl Assembler {
                 let problem = format!(
                     "process {process} completes its {f} with a different value than it invoked"
                 );
-                return Err(Misfit::new("value", problem));
+                return Err(FieldError::new("value", problem));
             }
             invoked.clone_from(&op);
             self.shapes.invoked(&op);
@@ -607,16 +614,16 @@ impl Assembler {
 
     /// Expands a drain, which dequeues until the queue is empty. It becomes a dequeue that returns nil, plus one
     /// concurrent dequeue by another process for each value returned.
-    fn drained(
+    fn expand_drain(
         &mut self,
         name: ProcessId,
         open: Open,
         is_keyed: bool,
         kind: &str,
         value: Datum<'_>,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), FieldError> {
         if kind != "ok" {
-            return Err(Misfit::new(
+            return Err(FieldError::new(
                 "type",
                 "a drain with an unknown outcome cannot be checked",
             ));
@@ -636,12 +643,12 @@ impl Assembler {
             other => vec![other.to_malformed()],
         };
         let op = self.history.events[open.event - self.sent].op.clone();
-        let mut taker = None;
-        for drained in values {
-            let taker = *taker.get_or_insert_with(|| self.successor());
-            self.push(taker, Phase::Invoke, op.clone());
-            let taken = Phase::Ok(Ret::Value(drained));
-            self.push(taker, taken, op.clone());
+        let mut consumer = None;
+        for expand_drain in values {
+            let consumer = *consumer.get_or_insert_with(|| self.successor());
+            self.push(consumer, Phase::Invoke, op.clone());
+            let taken = Phase::Ok(Ret::Value(expand_drain));
+            self.push(consumer, taken, op.clone());
         }
         self.push(name, Phase::Ok(Ret::Value(Value::Nil)), op);
         Ok(())
@@ -702,6 +709,6 @@ fn writes_nil(op: &Op) -> bool {
     }
 }
 
-fn structure(error: StructureError) -> Misfit {
-    Misfit::new("process", error.to_string())
+fn structure(error: StructureError) -> FieldError {
+    FieldError::new("process", error.to_string())
 }

@@ -12,7 +12,7 @@ pub use canonical::malformed;
 use std::fmt::{self, Write};
 
 /// Maximum nesting depth. No real history comes close to it.
-const DEPTH_MAX: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Notation {
@@ -25,11 +25,11 @@ pub struct Tape {
     notation: Notation,
     /// The scanned text, followed by an unescaped copy of each string that contains escapes.
     text: String,
-    parts: Vec<Part>,
+    tokens: Vec<Token>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Part {
+enum Token {
     Nil,
     Int(i64),
     Text(Span),
@@ -76,7 +76,7 @@ pub struct Items<'t> {
 
 /// A syntax error.
 #[derive(Debug)]
-pub struct Wrong {
+pub struct SyntaxError {
     /// The byte offset of the error.
     pub offset: usize,
     pub problem: String,
@@ -98,17 +98,17 @@ impl Tape {
         Self {
             notation,
             text: String::new(),
-            parts: Vec::new(),
+            tokens: Vec::new(),
         }
     }
 
     pub fn clear(&mut self) {
         self.text.clear();
-        self.parts.clear();
+        self.tokens.clear();
     }
 
     /// Parses the first value of `text`, if any, and returns the offset of its end. In JSON, nothing may follow it.
-    pub fn scan(&mut self, text: &str) -> Result<usize, Wrong> {
+    pub fn scan(&mut self, text: &str) -> Result<usize, SyntaxError> {
         match self.notation {
             Notation::Json => self.scanner(text).json(),
             Notation::Edn => self.scanner(text).edn(),
@@ -131,7 +131,7 @@ impl Tape {
         Items {
             tape: self,
             at: 0,
-            end: self.parts.len() as u32,
+            end: self.tokens.len() as u32,
         }
     }
 
@@ -156,17 +156,17 @@ impl<'t> Iterator for Items<'t> {
         }
         let tape = self.tape;
         let text = |span: Span| &tape.text[span.start as usize..span.end as usize];
-        let part = tape.parts[self.at as usize];
+        let part = tape.tokens[self.at as usize];
         self.at += 1;
         Some(match part {
-            Part::Nil => Datum::Nil,
-            Part::Int(number) => Datum::Int(number),
-            Part::Text(span) => Datum::Text(text(span)),
-            Part::Word(span) => Datum::Word(text(span)),
-            Part::Other(span) => Datum::Other(text(span)),
-            Part::List(end) => Datum::List(self.split_off(end)),
-            Part::Set(end) => Datum::Set(self.split_off(end)),
-            Part::Map(end) => Datum::Map(self.split_off(end)),
+            Token::Nil => Datum::Nil,
+            Token::Int(number) => Datum::Int(number),
+            Token::Text(span) => Datum::Text(text(span)),
+            Token::Word(span) => Datum::Word(text(span)),
+            Token::Other(span) => Datum::Other(text(span)),
+            Token::List(end) => Datum::List(self.split_off(end)),
+            Token::Set(end) => Datum::Set(self.split_off(end)),
+            Token::Map(end) => Datum::Map(self.split_off(end)),
         })
     }
 }
@@ -174,10 +174,10 @@ impl<'t> Iterator for Items<'t> {
 impl Items<'_> {
     /// Returns the items if they are all integers. This is a fast path for the common case.
     pub fn integers(self) -> Option<Vec<i64>> {
-        let parts = &self.tape.parts[self.at as usize..self.end as usize];
-        let mut integers = Vec::with_capacity(parts.len());
-        for part in parts {
-            let Part::Int(integer) = part else {
+        let tokens = &self.tape.tokens[self.at as usize..self.end as usize];
+        let mut integers = Vec::with_capacity(tokens.len());
+        for part in tokens {
+            let Token::Int(integer) = part else {
                 return None;
             };
             integers.push(*integer);
@@ -216,7 +216,7 @@ impl<'t> Datum<'t> {
     }
 
     /// Returns the text of a keyword, symbol or string, or the printed form of any other value.
-    pub fn said(self) -> String {
+    pub fn to_plain_string(self) -> String {
         self.word().map_or_else(|| self.to_string(), str::to_owned)
     }
 
@@ -227,11 +227,11 @@ impl<'t> Datum<'t> {
 
     /// Returns the field names of a map.
     pub fn names(self) -> impl Iterator<Item = &'t str> {
-        let parts = match self {
-            Datum::Map(parts) => Some(parts),
+        let tokens = match self {
+            Datum::Map(tokens) => Some(tokens),
             _ => None,
         };
-        parts
+        tokens
             .into_iter()
             .flatten()
             .step_by(2)
@@ -239,10 +239,10 @@ impl<'t> Datum<'t> {
     }
 
     fn field(self, name: &str) -> Option<(Datum<'t>, Datum<'t>)> {
-        let Datum::Map(mut parts) = self else {
+        let Datum::Map(mut tokens) = self else {
             return None;
         };
-        std::iter::from_fn(|| Some((parts.next()?, parts.next()?)))
+        std::iter::from_fn(|| Some((tokens.next()?, tokens.next()?)))
             .find(|(found, _)| found.word() == Some(name))
     }
 
@@ -312,8 +312,8 @@ impl Scanner<'_, '_> {
     }
 
     #[inline]
-    fn add(&mut self, part: Part) {
-        self.tape.parts.push(part);
+    fn add(&mut self, part: Token) {
+        self.tape.tokens.push(part);
     }
 
     /// Returns the span from `start` to the current position.
@@ -326,12 +326,12 @@ impl Scanner<'_, '_> {
 
     /// Adds a placeholder for a collection. [`close`](Self::close) fills in its type and end.
     fn open(&mut self) -> usize {
-        self.add(Part::Nil);
-        self.tape.parts.len() - 1
+        self.add(Token::Nil);
+        self.tape.tokens.len() - 1
     }
 
-    fn close(&mut self, opened: usize, kind: fn(u32) -> Part) {
-        self.tape.parts[opened] = kind(self.tape.parts.len() as u32);
+    fn close(&mut self, opened: usize, kind: fn(u32) -> Token) {
+        self.tape.tokens[opened] = kind(self.tape.tokens.len() as u32);
     }
 
     /// Scans a string after its opening quote. Returns `None` if it is unterminated or invalid at the current position.
@@ -342,7 +342,7 @@ impl Scanner<'_, '_> {
         let length = self.rest().iter().position(is_special);
         self.at += length.unwrap_or(self.rest().len());
         if !self.rest().starts_with(b"\"") {
-            return self.unusually_quoted(start);
+            return self.quoted_slow(start);
         }
         let span = self.span(start);
         self.at += 1;
@@ -351,7 +351,7 @@ impl Scanner<'_, '_> {
 
     /// The slow path of [`quoted`](Self::quoted), for strings with escapes or control characters.
     #[cold]
-    fn unusually_quoted(&mut self, start: usize) -> Option<Span> {
+    fn quoted_slow(&mut self, start: usize) -> Option<Span> {
         let text = self.text;
         while !self.rest().starts_with(b"\"") {
             match self.rest() {

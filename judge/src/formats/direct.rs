@@ -97,7 +97,7 @@ pub fn check_sessions(
 }
 
 /// Maximum number of batches that the reader may be ahead of the checkers.
-const AHEAD: usize = 64;
+const MAX_QUEUED_BATCHES: usize = 64;
 
 /// Checks events while another thread parses them, until the input ends or the verdict is final.
 ///
@@ -111,7 +111,7 @@ pub fn check_stream(
     mut progress: impl FnMut(usize),
 ) -> Result<Judged, StreamError> {
     let mut stream = model.map(|model| Stream::new(model, budget)).transpose()?;
-    let (sender, parts) = mpsc::sync_channel(AHEAD);
+    let (sender, parts) = mpsc::sync_channel(MAX_QUEUED_BATCHES);
     let name = file.to_owned();
     // The reader thread is not joined after a violation, because the input may never end.
     let model = model.map(str::to_owned);
@@ -125,7 +125,7 @@ pub fn check_stream(
             sender,
         )
     });
-    let mut judged = Judged {
+    let mut checked = Judged {
         model: String::new(),
         format: Format::Jsonl,
         events: 0,
@@ -152,13 +152,13 @@ pub fn check_stream(
                 budget,
             )?),
         };
-        (judged.format, judged.truncated, judged.notes) = (part.format, truncated, part.notes);
-        judged.events += events.len();
+        (checked.format, checked.truncated, checked.notes) = (part.format, truncated, part.notes);
+        checked.events += events.len();
         events.iter().for_each(|event| stream.observe(event));
-        progress(judged.events);
-        is_over = stream.stranger.is_some()
+        progress(checked.events);
+        is_over = stream.first_unchecked.is_some()
             || stream
-                .watches
+                .online_checkers
                 .iter()
                 .any(|(_, watch)| watch.early().is_some());
         if is_over {
@@ -171,38 +171,38 @@ pub fn check_stream(
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
     }
     if let Some(stream) = stream {
-        judged.model.clone_from(&stream.model);
-        judged.verdicts = stream.finish(is_over);
+        checked.model.clone_from(&stream.model);
+        checked.verdicts = stream.finish(is_over);
     }
-    Ok(judged)
+    Ok(checked)
 }
 
 struct Stream {
     model: String,
     checkers: Vec<Box<dyn Checker>>,
-    watches: Vec<(String, Box<dyn Watch>)>,
+    online_checkers: Vec<(String, Box<dyn Watch>)>,
     counts: Vec<(&'static str, Counts)>,
     has_ignored_nil_reads: bool,
     /// Describes the first operation that no checker covers. Later events cannot be checked.
-    stranger: Option<String>,
+    first_unchecked: Option<String>,
 }
 
 impl Stream {
     fn new(model: &str, budget: Budget) -> Result<Self, StreamError> {
         // Skip the `stats` checker, which comes first.
         let checkers = checkers_for(model)?.split_off(1);
-        let watches =
+        let online_checkers =
             crate::check::named(&checkers).map(|(name, checker)| match checker.watch(budget) {
                 Some(watch) => Ok((name, watch)),
                 None => Err(StreamError::NeedsAll(name)),
             });
         Ok(Self {
             model: model.to_owned(),
-            watches: watches.collect::<Result<_, _>>()?,
+            online_checkers: online_checkers.collect::<Result<_, _>>()?,
             checkers,
             counts: Vec::new(),
             has_ignored_nil_reads: false,
-            stranger: None,
+            first_unchecked: None,
         })
     }
 
@@ -217,19 +217,19 @@ impl Stream {
                 self.counts.len() - 1
             });
         let Counts { ok, fail, info } = &mut self.counts[at].1;
-        let looked_at = |ret| {
+        let is_covered = |ret| {
             self.checkers
                 .iter()
                 .any(|checker| checker.looks_at(&event.op, ret))
         };
-        let is_strange = match &event.phase {
+        let is_unchecked = match &event.phase {
             Phase::Invoke => {
                 *info += 1;
-                !event.op.is_read_only() && !looked_at(None)
+                !event.op.is_read_only() && !is_covered(None)
             }
             Phase::Ok(ret) => {
                 (*ok, *info) = (*ok + 1, info.saturating_sub(1));
-                !looked_at(Some(ret))
+                !is_covered(Some(ret))
             }
             Phase::Fail(reason) => {
                 self.has_ignored_nil_reads |= *reason.0 == *IGNORED_NIL_READ;
@@ -238,16 +238,16 @@ impl Stream {
             }
             Phase::Info(_) => false,
         };
-        if is_strange {
-            self.stranger.get_or_insert_with(|| {
+        if is_unchecked {
+            self.first_unchecked.get_or_insert_with(|| {
                 format!(
                     "the {name} at index {} is not checked by this model",
                     event.index
                 )
             });
         }
-        if self.stranger.is_none() {
-            self.watches
+        if self.first_unchecked.is_none() {
+            self.online_checkers
                 .iter_mut()
                 .for_each(|(_, watch)| watch.observe(event));
         }
@@ -260,17 +260,20 @@ impl Stream {
             self.has_ignored_nil_reads,
         );
         let why = self
-            .stranger
+            .first_unchecked
             .as_deref()
             .unwrap_or("another check ended the stream");
         let verdicts = self
-            .watches
+            .online_checkers
             .into_iter()
             .map(|(name, watch)| match watch.finish() {
                 verdict if is_early && verdict.valid == crate::Validity::Valid => {
                     (name, Verdict::unknown(why))
                 }
-                verdict if self.stranger.is_some() && verdict.valid == crate::Validity::Unknown => {
+                verdict
+                    if self.first_unchecked.is_some()
+                        && verdict.valid == crate::Validity::Unknown =>
+                {
                     (name, Verdict::unknown(why))
                 }
                 verdict

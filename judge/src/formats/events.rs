@@ -4,7 +4,7 @@
 
 use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
-use super::line::{Fields, Line, Misfit, header};
+use super::line::{FieldError, Fields, Line, header};
 use super::source::{Next, ReadError, Source};
 use std::io::BufRead;
 
@@ -16,20 +16,20 @@ pub fn read(
     empty_is_nil: bool,
     assembler: &mut Assembler,
 ) -> Result<bool, ReadError> {
-    let truncated = take_all(Source::new(input, file), notation, empty_is_nil, assembler)?;
+    let truncated = read_events(Source::new(input, file), notation, empty_is_nil, assembler)?;
     assembler.in_order(file)?;
     Ok(truncated)
 }
 
-fn take_all(
+fn read_events(
     mut source: Source<'_>,
     notation: Notation,
     empty_is_nil: bool,
     assembler: &mut Assembler,
 ) -> Result<bool, ReadError> {
     let mut tape = Tape::new(notation);
-    let mut one_a_line = notation == Notation::Json && !source.begins_with_a_list();
-    if !one_a_line {
+    let mut one_per_line = notation == Notation::Json && !source.begins_with_a_list();
+    if !one_per_line {
         source.expect_events(notation);
     }
     loop {
@@ -54,18 +54,18 @@ fn take_all(
         let taken = if notation == Notation::Json && tape.fields(text, &mut fields).is_some() {
             match Line::new(&fields, Vec::new()) {
                 Ok(ref line) => assembler.take(line, source.line()),
-                Err(misfit) => Err(misfit),
+                Err(field_error) => Err(field_error),
             }
         } else {
             tape.clear();
             if let Err(wrong) = tape.scan(text) {
-                let goes_on = wrong.is_cut || wrong.problem.ends_with("trailing characters");
+                let spans_lines = wrong.is_cut || wrong.problem.ends_with("trailing characters");
                 if wrong.is_cut && is_last {
                     return Ok(true);
                 }
                 let begins = text.trim_ascii_start().starts_with('{');
-                if one_a_line && assembler.is_empty() && goes_on && begins {
-                    one_a_line = false;
+                if one_per_line && assembler.is_empty() && spans_lines && begins {
+                    one_per_line = false;
                     source.expect_events(notation);
                     continue;
                 }
@@ -77,11 +77,11 @@ fn take_all(
             };
             take(event, source.line(), empty_is_nil, assembler)
         };
-        if let Err(misfit) = taken {
+        if let Err(field_error) = taken {
             tape.clear();
             let scanned = tape.scan(text);
-            let offset = scanned.map_or(0, |_| tape.offset_of(misfit.field));
-            return Err(source.error(offset, misfit.problem));
+            let offset = scanned.map_or(0, |_| tape.offset_of(field_error.field));
+            return Err(source.error(offset, field_error.problem));
         }
     }
 }
@@ -91,17 +91,17 @@ fn take(
     number: u64,
     empty_is_nil: bool,
     assembler: &mut Assembler,
-) -> Result<(), Misfit> {
-    let mut line = match Line::of(event) {
+) -> Result<(), FieldError> {
+    let mut line = match Line::from_datum(event) {
         Ok(line) => line,
-        Err(misfit) if event.is_json() => match header(event) {
+        Err(field_error) if event.is_json() => match header(event) {
             Some(header) => {
                 let (header, unknown) = header?;
                 return assembler.header(header, &unknown, number);
             }
-            None => return Err(misfit),
+            None => return Err(field_error),
         },
-        Err(misfit) => return Err(misfit),
+        Err(field_error) => return Err(field_error),
     };
     if empty_is_nil && matches!(line.value, Some(Datum::Text(""))) {
         line.value = Some(Datum::Nil);

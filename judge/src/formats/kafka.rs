@@ -4,7 +4,7 @@
 //! checker to report.
 
 use super::datum::Datum;
-use super::line::{Line, Misfit};
+use super::line::{FieldError, Line};
 use super::operations;
 use crate::kafka::request::{Batch, REBALANCE_FIELD, REWIND_FIELD, Request, Step, Txn, is_request};
 use crate::{Key, Op, Value};
@@ -36,7 +36,7 @@ pub fn is_invocation(f: &str, value: Datum<'_>) -> bool {
     }
 }
 
-pub fn invocation(f: &str, line: &Line<'_>) -> Result<Op, Misfit> {
+pub fn invocation(f: &str, line: &Line<'_>) -> Result<Op, FieldError> {
     let value = line.value.unwrap_or(Datum::Nil);
     let request = match f {
         "assign" => Request::Assign {
@@ -66,7 +66,7 @@ pub fn completion(invoked: &Op, line: &Line<'_>) -> Option<Op> {
             match completed_steps(&txn.steps, value) {
                 Some(steps) => txn.steps = steps,
                 None if line.kind == "ok" => {
-                    let text = value.said();
+                    let text = value.to_plain_string();
                     let text = shakedown_text::shown::short(&text, MAX_UNREADABLE_CHARS);
                     txn.unreadable = Some(text.into_owned());
                 }
@@ -80,7 +80,7 @@ pub fn completion(invoked: &Op, line: &Line<'_>) -> Option<Op> {
     Some(request.to_op(invoked.name()))
 }
 
-fn invoked_step(step: Datum<'_>) -> Result<Step, Misfit> {
+fn invoked_step(step: Datum<'_>) -> Result<Step, FieldError> {
     let mut parts = items(step);
     let f = parts.next().and_then(Datum::word);
     match (f, parts.next(), parts.next(), parts.next()) {
@@ -90,7 +90,7 @@ fn invoked_step(step: Datum<'_>) -> Result<Step, Misfit> {
             value: value.to_value(),
             offset: None,
         }),
-        _ => Err(Misfit::expected("value", STEPS, step)),
+        _ => Err(FieldError::expected("value", STEPS, step)),
     }
 }
 
@@ -155,7 +155,7 @@ fn record(pair: Datum<'_>) -> Option<(Option<i64>, Value)> {
 }
 
 /// Reads a key. `4`, `"4"` and `:4` are the same key, because the keys of a JSON object are strings.
-fn key(datum: Datum<'_>) -> Result<Key, Misfit> {
+fn key(datum: Datum<'_>) -> Result<Key, FieldError> {
     let Some(word) = datum.word() else {
         return operations::key(datum);
     };
@@ -165,10 +165,10 @@ fn key(datum: Datum<'_>) -> Result<Key, Misfit> {
     })
 }
 
-fn keys(value: Datum<'_>) -> Result<Vec<Key>, Misfit> {
+fn keys(value: Datum<'_>) -> Result<Vec<Key>, FieldError> {
     match value {
         Datum::Nil | Datum::List(_) | Datum::Set(_) => items(value).map(key).collect(),
-        _ => Err(Misfit::expected("value", "a list of keys", value)),
+        _ => Err(FieldError::expected("value", "a list of keys", value)),
     }
 }
 

@@ -19,7 +19,7 @@ pub type Fields<'t> = [Option<Datum<'t>>; FIELDS.len()];
 pub struct Line<'t> {
     pub index: Option<u64>,
     pub time: Option<u64>,
-    pub who: Who,
+    pub who: Actor,
     /// The event's type: `invoke`, `ok`, `fail` or `info` for a client.
     pub kind: &'t str,
     /// The operation's name. Nil means a transaction.
@@ -47,31 +47,31 @@ const WORKLOAD_FIELDS: [&str; 6] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum Actor {
     Process(u64),
     Nemesis,
     /// A process with any other name. Its events are treated as nemesis events.
     Named,
 }
 
-impl Who {
+impl Actor {
     pub fn from_name(name: &str) -> Self {
         if name.contains("nemesis") {
-            Who::Nemesis
+            Actor::Nemesis
         } else {
-            Who::Named
+            Actor::Named
         }
     }
 }
 
 /// An error in a field of an event.
 #[derive(Debug)]
-pub struct Misfit {
+pub struct FieldError {
     pub field: &'static str,
     pub problem: String,
 }
 
-impl Misfit {
+impl FieldError {
     pub fn new(field: &'static str, problem: impl Into<String>) -> Self {
         Self {
             field,
@@ -104,9 +104,9 @@ impl Misfit {
 }
 
 impl<'t> Line<'t> {
-    pub fn of(event: Datum<'t>) -> Result<Self, Misfit> {
+    pub fn from_datum(event: Datum<'t>) -> Result<Self, FieldError> {
         let Datum::Map(mut parts) = event else {
-            return Err(Misfit::new(
+            return Err(FieldError::new(
                 "",
                 format!("an event must be a map, not {event}"),
             ));
@@ -116,8 +116,8 @@ impl<'t> Line<'t> {
         let mut next = 0;
         while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
             let Some(name) = name.word() else { continue };
-            let mut places = (next..FIELDS.len()).chain(0..next);
-            let Some(at) = places.find(|at| FIELDS[*at] == name) else {
+            let mut candidates = (next..FIELDS.len()).chain(0..next);
+            let Some(at) = candidates.find(|at| FIELDS[*at] == name) else {
                 if !WORKLOAD_FIELDS.contains(&name) {
                     unknown.push(name);
                 }
@@ -125,7 +125,7 @@ impl<'t> Line<'t> {
             };
             if fields[at].replace(value).is_some() {
                 let field = FIELDS[at];
-                return Err(Misfit::new(
+                return Err(FieldError::new(
                     field,
                     format!("field \"{field}\" appears twice"),
                 ));
@@ -140,7 +140,7 @@ impl<'t> Line<'t> {
             if let Some(at) = known.filter(|at| fields[*at].is_none()) {
                 let field = FIELDS[at];
                 let problem = format!("unknown field {name:?}; did you mean \"{field}\"?");
-                return Err(Misfit::new(field, problem));
+                return Err(FieldError::new(field, problem));
             }
         }
         let mut line = Self::new(&fields, unknown)?;
@@ -161,44 +161,44 @@ impl<'t> Line<'t> {
 
     /// Builds an event from the values of [`FIELDS`] and the names of the unknown fields.
     #[inline(always)]
-    pub fn new(fields: &Fields<'t>, unknown: Vec<&'t str>) -> Result<Self, Misfit> {
+    pub fn new(fields: &Fields<'t>, unknown: Vec<&'t str>) -> Result<Self, FieldError> {
         let [index, time, process, kind, f, key, value, error] = *fields;
-        let given = |field: Option<Datum<'t>>| field.filter(|value| !matches!(value, Datum::Nil));
-        let missing = |field| Misfit::missing(field, &unknown);
-        let who = match given(process).ok_or_else(|| missing("process"))? {
-            Datum::Text("nemesis") => Who::Nemesis,
+        let non_nil = |field: Option<Datum<'t>>| field.filter(|value| !matches!(value, Datum::Nil));
+        let missing = |field| FieldError::missing(field, &unknown);
+        let who = match non_nil(process).ok_or_else(|| missing("process"))? {
+            Datum::Text("nemesis") => Actor::Nemesis,
             process => match (count(process), process) {
-                (Some(number), _) => Who::Process(number),
-                (None, Datum::Word(name)) => Who::from_name(name),
+                (Some(number), _) => Actor::Process(number),
+                (None, Datum::Word(name)) => Actor::from_name(name),
                 _ => {
                     let what = "a number or \"nemesis\"";
-                    return Err(Misfit::expected("process", what, process));
+                    return Err(FieldError::expected("process", what, process));
                 }
             },
         };
-        let kind = match given(kind) {
-            None if !matches!(who, Who::Process(_)) => Datum::Word("info"),
+        let kind = match non_nil(kind) {
+            None if !matches!(who, Actor::Process(_)) => Datum::Word("info"),
             kind => kind.ok_or_else(|| missing("type"))?,
         };
         let kind = kind.word().ok_or_else(|| unknown_kind(&kind.to_string()))?;
-        let f = given(f);
+        let f = non_nil(f);
         let is_list = matches!(value, Some(Datum::List(_)));
         // An event without `f` is a transaction, unless the name seems to be in a misspelled field.
-        if f.is_none() && matches!(who, Who::Process(_)) {
-            let speaks = matches!(kind, "invoke" | "ok");
-            if unread::meant("f", &unknown).is_some() || (speaks && !is_list) {
+        if f.is_none() && matches!(who, Actor::Process(_)) {
+            let needs_name = matches!(kind, "invoke" | "ok");
+            if unread::meant("f", &unknown).is_some() || (needs_name && !is_list) {
                 return Err(missing("f"));
             }
         }
         Ok(Self {
-            index: number("index", given(index))?,
-            time: number("time", given(time))?,
+            index: number("index", non_nil(index))?,
+            time: number("time", non_nil(time))?,
             who,
             kind,
             f: f.unwrap_or(Datum::Nil),
-            key: given(key),
+            key: non_nil(key),
             value,
-            error: given(error),
+            error: non_nil(error),
             unknown,
             event: None,
         })
@@ -207,21 +207,21 @@ impl<'t> Line<'t> {
 
 /// Returns the value of `index` or `time`.
 #[inline(always)]
-fn number(field: &'static str, value: Option<Datum<'_>>) -> Result<Option<u64>, Misfit> {
+fn number(field: &'static str, value: Option<Datum<'_>>) -> Result<Option<u64>, FieldError> {
     match value {
         None => Ok(None),
         // A negative time precedes the start of the run, and a negative index means that there is none.
         Some(Datum::Int(..0)) => Ok((field == "time").then_some(0)),
         Some(value) => match count(value) {
-            None => Err(Misfit::expected(field, "a non-negative integer", value)),
+            None => Err(FieldError::expected(field, "a non-negative integer", value)),
             number => Ok(number),
         },
     }
 }
 
-pub fn unknown_kind(kind: &str) -> Misfit {
+pub fn unknown_kind(kind: &str) -> FieldError {
     let problem = format!("unknown type {kind:?}; expected invoke, ok, fail or info");
-    Misfit::new("type", problem)
+    FieldError::new("type", problem)
 }
 
 #[inline]
@@ -234,12 +234,17 @@ fn count(datum: Datum<'_>) -> Option<u64> {
 }
 
 /// Parses a header and returns it with the names of its unknown fields. Returns `None` if `event` is not a header.
-pub fn header<'t>(event: Datum<'t>) -> Option<Result<(Header, Vec<&'t str>), Misfit>> {
+pub fn header<'t>(event: Datum<'t>) -> Option<Result<(Header, Vec<&'t str>), FieldError>> {
     let version = event.get("version")?;
     if event.get("type").is_some() {
         return None;
     }
-    let text = |name: &str| event.get(name).map(Datum::said).unwrap_or_default();
+    let text = |name: &str| {
+        event
+            .get(name)
+            .map(Datum::to_plain_string)
+            .unwrap_or_default()
+    };
     let number = count(version).and_then(|version| u32::try_from(version).ok());
     Some(match number {
         Some(version) if version <= VERSION => {
@@ -252,7 +257,7 @@ pub fn header<'t>(event: Datum<'t>) -> Option<Result<(Header, Vec<&'t str>), Mis
             let unknown = event.names().filter(|name| !known(name)).collect();
             Ok((header, unknown))
         }
-        _ => Err(Misfit::new(
+        _ => Err(FieldError::new(
             "version",
             format!("format version {version}; this program reads up to version {VERSION}"),
         )),

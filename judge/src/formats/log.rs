@@ -12,7 +12,7 @@ mod clock;
 
 use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
-use super::line::{Line, Who};
+use super::line::{Actor, Line};
 use super::source::{Next, ReadError, Source};
 use shakedown_text::shown;
 use std::io::BufRead;
@@ -24,7 +24,7 @@ const MAX_QUOTED_CHARS: usize = 60;
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
 /// Returns the offset after the logger's name and after the bracketed prefix that some tests add.
-fn behind_mark(line: &str) -> Option<usize> {
+fn message_start(line: &str) -> Option<usize> {
     let ends = LOGGERS
         .iter()
         .filter_map(|name| Some(line.find(name)? + name.len()));
@@ -37,8 +37,8 @@ fn behind_mark(line: &str) -> Option<usize> {
         .unwrap_or(rest)
         .trim_start();
     let bracketed = rest.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-    let told = bracketed.map_or(rest, |(_, told)| told);
-    Some(line.len() - told.trim_start().len())
+    let message = bracketed.map_or(rest, |(_, message)| message);
+    Some(line.len() - message.trim_start().len())
 }
 
 /// Returns the index of the word that is an event type followed by an operation, as in `:invoke :read`. Words inside a
@@ -73,7 +73,7 @@ pub fn begins_like_log(beginning: &str) -> bool {
 fn is_log(beginning: &str) -> bool {
     is_bare(beginning)
         || beginning.lines().any(|line| {
-            behind_mark(line).is_some() || (line.contains("INFO") && line.contains(" jepsen."))
+            message_start(line).is_some() || (line.contains("INFO") && line.contains(" jepsen."))
         })
 }
 
@@ -88,10 +88,10 @@ pub fn read(
     let mut bare = None;
     // The first line of another logger that looks like an operation.
     let mut similar = None;
-    let mut told = false;
+    let mut has_operations = false;
     loop {
         let found = source.next_line()?;
-        if found == Next::End && !told {
+        if found == Next::End && !has_operations {
             let mut note = format!(
                 "no operation was found up to the end of the file (line {}); expected lines such as: {EXAMPLE}",
                 source.line()
@@ -116,7 +116,7 @@ pub fn read(
             continue;
         }
         let start = bare.get_or_insert_with(|| is_bare(text)).then_some(0);
-        let Some(start) = start.or_else(|| behind_mark(text)) else {
+        let Some(start) = start.or_else(|| message_start(text)) else {
             similar = similar.or_else(|| type_at(text).map(|_| source.line()));
             continue;
         };
@@ -132,10 +132,10 @@ pub fn read(
                 };
                 return type_at(&text[start..]).map_or(Ok(()), odd);
             };
-            told = true;
+            has_operations = true;
             line.time = clock::time(&text[..start]);
             let taken = assembler.take(&line, source.line());
-            taken.map_err(|misfit| (start, misfit.problem))
+            taken.map_err(|field_error| (start, field_error.problem))
         });
         match taken {
             Ok(()) => {}
@@ -159,29 +159,31 @@ fn line<'t>(
     };
     let (f, rest) = word(rest);
     let who = match process.parse() {
-        Ok(number) => Who::Process(number),
-        Err(_) if process.starts_with(':') => Who::from_name(process),
+        Ok(number) => Actor::Process(number),
+        Err(_) if process.starts_with(':') => Actor::from_name(process),
         Err(_) => return Ok(None),
     };
     if !f.starts_with(':') {
         let offset = text.len() - rest.len() - f.len();
         return Err((offset, "the event has no operation".to_owned()));
     }
-    let wrong = |problem: &str| {
+    let invalid_value = |problem: &str| {
         let value = shown::short(rest.trim(), MAX_QUOTED_CHARS);
         (
             text.len() - rest.len(),
             format!("{value:?} is not a value: {problem}"),
         )
     };
-    let length = tape.scan(rest).map_err(|error| wrong(&error.problem))?;
+    let length = tape
+        .scan(rest)
+        .map_err(|error| invalid_value(&error.problem))?;
     let more = rest[length..].trim();
     // The value of a completion may be followed by an error, either as EDN or as a server's message.
     let is_datum = tape.scan(more).is_ok_and(|length| length == more.len());
     let mut values = tape.values();
     let value = values
         .next()
-        .ok_or_else(|| wrong("every operation needs a value, even if it is nil"))?;
+        .ok_or_else(|| invalid_value("every operation needs a value, even if it is nil"))?;
     let error = if is_datum {
         values.next()
     } else {

@@ -49,7 +49,7 @@ use assemble::{Assembler, Outlet};
 use datum::{Datum, Notation, Tape};
 pub use direct::{Judged, StreamError, check_sessions, check_stream};
 use expected::{Expected, Shape};
-use line::Misfit;
+use line::FieldError;
 use operations::Context;
 use reads::{NilPolicy, Shapes};
 use shakedown_text::input::{self, Text};
@@ -114,16 +114,16 @@ pub struct Reading {
 impl History {
     /// Reads a history file in the native format.
     pub fn from_path(path: impl AsRef<Path>) -> Result<Self, ReadError> {
-        read_path(path, OWN).map(|reading| reading.history)
+        read_path(path, NATIVE_OPTIONS).map(|reading| reading.history)
     }
 
     /// Reads a history in the native format, which may be compressed. `file` is its name in error messages.
     pub fn from_reader(input: impl BufRead, file: impl Into<String>) -> Result<Self, ReadError> {
-        read(input, &file.into(), OWN).map(|reading| reading.history)
+        read(input, &file.into(), NATIVE_OPTIONS).map(|reading| reading.history)
     }
 }
 
-const OWN: Options = Options {
+const NATIVE_OPTIONS: Options = Options {
     format: Some(Format::Jsonl),
     nil_reads: None,
     text_max: None,
@@ -296,12 +296,12 @@ impl Format {
         if is_json(start) {
             return Format::Jsonl;
         }
-        let of_texts = |line: &str| {
+        let is_key_value_event = |line: &str| {
             line.contains(":key \"") && [":get", ":put", ":append"].iter().any(|f| line.contains(f))
         };
         let first = start.lines().next().unwrap_or_default();
         match first.as_bytes() {
-            [b'{', ..] if of_texts(first) => Format::PorcupineKv,
+            [b'{', ..] if is_key_value_event(first) => Format::PorcupineKv,
             [b'r' | b'w', b'(', ..] => Format::Plume,
             [b'r' | b'w', b' ', ..] => Format::Awdit,
             [b'{', b':', ..] => Format::JepsenEdn,
@@ -332,7 +332,7 @@ pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String
     }
     let mut tape = Tape::new(Notation::Json);
     tape.scan(&value.to_string())
-        .map_err(|wrong| wrong.problem)?;
+        .map_err(|error| error.problem)?;
     let value = tape.values().next().unwrap_or(Datum::Nil);
     let context = Context {
         exact: true,
@@ -342,8 +342,8 @@ pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String
     };
     match context.result(op.clone(), value) {
         Ok((same, ret)) if same == *op => Ok(ret),
-        Ok(_) => Err(Misfit::expected("value", operations::VALUE, value).problem),
-        Err(misfit) => Err(misfit.problem),
+        Ok(_) => Err(FieldError::expected("value", operations::VALUE, value).problem),
+        Err(field_error) => Err(field_error.problem),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::datum::{Datum, Items};
 use super::expected::Shape;
-use super::line::Misfit;
+use super::line::FieldError;
 use super::locks;
 use super::reads::Shapes;
 use crate::history::data::{DATA_PREFIX, canonical_number};
@@ -49,7 +49,7 @@ const NAMES: [(&str, &[&str]); 27] = [
 
 /// Returns the canonical name of an operation.
 #[inline(always)]
-pub fn name(f: Datum<'_>) -> Result<&'static str, Misfit> {
+pub fn name(f: Datum<'_>) -> Result<&'static str, FieldError> {
     // Comparing with a literal is much faster than searching the table.
     Ok(match f.word() {
         Some("read") => "read",
@@ -68,7 +68,7 @@ pub fn name(f: Datum<'_>) -> Result<&'static str, Misfit> {
     })
 }
 
-fn look_up_name(f: Datum<'_>) -> Result<&'static str, Misfit> {
+fn look_up_name(f: Datum<'_>) -> Result<&'static str, FieldError> {
     let word = match f {
         Datum::Nil => Some("txn"),
         f => f.word(),
@@ -81,7 +81,7 @@ fn look_up_name(f: Datum<'_>) -> Result<&'static str, Misfit> {
         let names = NAMES.map(|(name, _)| name);
         let [first @ .., last] = &names;
         let first = first.join(", ");
-        Misfit::new(
+        FieldError::new(
             "f",
             format!("unknown operation {f}; expected {first} or {last}"),
         )
@@ -167,7 +167,7 @@ pub struct Context<'a> {
 
 impl Context<'_> {
     /// Parses the operation of an invocation.
-    pub fn operation(self, f: &str, key: Key, datum: Datum<'_>) -> Result<Op, Misfit> {
+    pub fn operation(self, f: &str, key: Key, datum: Datum<'_>) -> Result<Op, FieldError> {
         let value = || datum.to_value();
         let owner = || if self.exact { value() } else { Value::Nil };
         Ok(match f {
@@ -183,7 +183,7 @@ impl Context<'_> {
                     from: from.to_value(),
                     to: to.to_value(),
                 },
-                None => return Err(Misfit::expected("value", "[from, to]", datum)),
+                None => return Err(FieldError::expected("value", "[from, to]", datum)),
             },
             // `reads` decides later whether the string is appended to a string or to a list.
             "append" | "concat" => match value() {
@@ -194,7 +194,7 @@ impl Context<'_> {
                 Value::Text(suffix) if !suffix.starts_with(DATA_PREFIX) => {
                     Op::Concat { key, suffix }
                 }
-                _ if f == "concat" => return Err(Misfit::expected("value", "a string", datum)),
+                _ if f == "concat" => return Err(FieldError::expected("value", "a string", datum)),
                 _ => Op::Append {
                     key,
                     value: added(datum)?,
@@ -258,7 +258,7 @@ impl Context<'_> {
                 let what = "{\"from\", \"to\", \"amount\"}";
                 let part = |name| {
                     let part = datum.get(name);
-                    part.ok_or_else(|| Misfit::expected("value", what, datum))
+                    part.ok_or_else(|| FieldError::expected("value", what, datum))
                 };
                 Op::Transfer {
                     from: self.key(part("from")?)?,
@@ -277,7 +277,7 @@ impl Context<'_> {
 
     /// Parses a result, and returns it with the refined operation. The completion may supply the written value, and the
     /// shape of a read's result suggests which kind of read it was.
-    pub fn result(self, op: Op, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
+    pub fn result(self, op: Op, datum: Datum<'_>) -> Result<(Op, Ret), FieldError> {
         let ret = match &op {
             Op::Read { key } => match datum {
                 Datum::List(_) | Datum::Set(_) | Datum::Map(_) => {
@@ -289,7 +289,11 @@ impl Context<'_> {
                 Ret::Value(datum.to_value())
             }
             Op::Send { .. } if self.is_strict && !matches!(datum, Datum::Int(_) | Datum::Nil) => {
-                return Err(Misfit::expected("value", "the offset of the record", datum));
+                return Err(FieldError::expected(
+                    "value",
+                    "the offset of the record",
+                    datum,
+                ));
             }
             Op::Send { .. } => Ret::Value(datum.to_value()),
             Op::Poll { .. } if matches!(datum, Datum::Nil) => Ret::Map([].into()),
@@ -303,7 +307,7 @@ impl Context<'_> {
                     Some([Datum::Nil, Datum::Int(value)]) => {
                         Ok((UNKNOWN_OFFSET.into(), value.into()))
                     }
-                    _ => Err(Misfit::expected("value", RECORDS, record)),
+                    _ => Err(FieldError::expected("value", RECORDS, record)),
                 });
                 Ret::Map(match records {
                     Err(_) if !self.is_strict => {
@@ -345,7 +349,7 @@ impl Context<'_> {
     }
 
     /// Returns an operation that has no result, as repeated by its completion.
-    fn completed(self, op: Op, datum: Datum<'_>) -> Result<Op, Misfit> {
+    fn completed(self, op: Op, datum: Datum<'_>) -> Result<Op, FieldError> {
         if let Op::Add { value, .. } | Op::Remove { value, .. } | Op::Append { value, .. } = op {
             // Other tools may complete these with a status.
             let is_status = !self.exact && !matches!(datum, Datum::Int(_));
@@ -355,7 +359,7 @@ impl Context<'_> {
         }
         let key = op.key().cloned().unwrap_or(SINGLE_KEY);
         match self.operation(op.name(), key, datum) {
-            Err(misfit) if self.exact => Err(misfit),
+            Err(field_error) if self.exact => Err(field_error),
             Ok(completed) if self.exact || discriminant(&completed) == discriminant(&op) => {
                 Ok(completed)
             }
@@ -364,7 +368,7 @@ impl Context<'_> {
     }
 
     /// Interprets a `read` that returned a list, a set or a map.
-    fn collection_read(self, key: &Key, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
+    fn collection_read(self, key: &Key, datum: Datum<'_>) -> Result<(Op, Ret), FieldError> {
         let is_map = matches!(datum, Datum::Map(_));
         let expected = self.shapes.expected;
         if self.shapes.hold_collections.contains(key)
@@ -396,7 +400,7 @@ impl Context<'_> {
 
     /// Returns the result of a `read-all` in the order of its keys. A key that is missing from the result was read as
     /// nil.
-    fn read_all(self, keys: &[Key], datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
+    fn read_all(self, keys: &[Key], datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, FieldError> {
         let held = match self.pairs(datum) {
             Ok(held) if keys.iter().eq(held.iter().map(|(key, _)| key)) => return Ok(held),
             Err(_) if matches!(datum, Datum::Nil) => Some([].into()),
@@ -412,7 +416,7 @@ impl Context<'_> {
         });
         match by_key {
             Some(ordered) => Ok(ordered),
-            None if keys.is_empty() => Err(Misfit::expected("value", PAIRS, datum)),
+            None if keys.is_empty() => Err(FieldError::expected("value", PAIRS, datum)),
             None => Ok(keys
                 .iter()
                 .map(|key| (key.clone(), malformed.clone()))
@@ -420,7 +424,7 @@ impl Context<'_> {
         }
     }
 
-    fn transaction(self, invoked: &Arc<[Mop]>, datum: Datum<'_>) -> Result<(Op, Ret), Misfit> {
+    fn transaction(self, invoked: &Arc<[Mop]>, datum: Datum<'_>) -> Result<(Op, Ret), FieldError> {
         if let Some(completed) = self.matching_steps(invoked, datum)? {
             return Ok(completed);
         }
@@ -431,7 +435,7 @@ impl Context<'_> {
         // read.
         let has_more_steps = matches!(datum, Datum::List(steps) if steps.count() > invoked.len());
         if has_more_steps || !(has_reads || matches!(datum, Datum::Nil)) {
-            return Err(Misfit::expected("value", what, datum));
+            return Err(FieldError::expected("value", what, datum));
         }
         let seen = invoked.iter().map(|step| match step {
             Mop::Read { .. } => Seen::Value(malformed.clone()),
@@ -446,7 +450,7 @@ impl Context<'_> {
         self,
         invoked: &Arc<[Mop]>,
         datum: Datum<'_>,
-    ) -> Result<Option<(Op, Ret)>, Misfit> {
+    ) -> Result<Option<(Op, Ret)>, FieldError> {
         let Datum::List(steps) = datum else {
             return Ok(None);
         };
@@ -455,14 +459,16 @@ impl Context<'_> {
         for step in steps {
             let (step, found) = match self.step(step) {
                 Ok(step) => step,
-                Err(misfit) if self.is_strict => return Err(misfit),
+                Err(field_error) if self.is_strict => return Err(field_error),
                 Err(_) => return Ok(None),
             };
-            let Some(asked) = invoked.get(seen.len()) else {
+            let Some(invoked_step) = invoked.get(seen.len()) else {
                 return Ok(None);
             };
-            if step != *asked {
-                if discriminant(&step) != discriminant(asked) || step.key() != asked.key() {
+            if step != *invoked_step {
+                if discriminant(&step) != discriminant(invoked_step)
+                    || step.key() != invoked_step.key()
+                {
                     return Ok(None);
                 }
                 // The written value may be known only at completion.
@@ -474,9 +480,9 @@ impl Context<'_> {
     }
 
     #[inline]
-    fn step(self, datum: Datum<'_>) -> Result<(Mop, Seen), Misfit> {
-        let wrong = || Misfit::expected("value", STEPS, datum);
-        let [f, on, what] = datum.exactly().ok_or_else(wrong)?;
+    fn step(self, datum: Datum<'_>) -> Result<(Mop, Seen), FieldError> {
+        let invalid_step = || FieldError::expected("value", STEPS, datum);
+        let [f, on, what] = datum.exactly().ok_or_else(invalid_step)?;
         let key = self.key(on)?;
         Ok(match f.word() {
             Some("r" | "read") => {
@@ -498,12 +504,12 @@ impl Context<'_> {
                 let value = added(what)?;
                 (Mop::Append { key, value }, Seen::Done)
             }
-            _ => return Err(wrong()),
+            _ => return Err(invalid_step()),
         })
     }
 
     /// Parses register values from a map or a list of pairs.
-    fn pairs(self, datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, Misfit> {
+    fn pairs(self, datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, FieldError> {
         let pair = |on, held: Datum<'_>| Ok((self.key(on)?, held.to_value()));
         if let Datum::Map(mut parts) = datum {
             let parts = std::iter::from_fn(|| Some(pair(parts.next()?, parts.next()?)));
@@ -511,13 +517,13 @@ impl Context<'_> {
         }
         let pairs = list(datum, PAIRS, |item| match item.exactly() {
             Some([on, held]) => pair(on, held),
-            None => Err(Misfit::expected("value", PAIRS, datum)),
+            None => Err(FieldError::expected("value", PAIRS, datum)),
         });
         pairs.map(Arc::from)
     }
 
     #[inline]
-    fn elements(self, items: Items<'_>) -> Result<Vec<i64>, Misfit> {
+    fn elements(self, items: Items<'_>) -> Result<Vec<i64>, FieldError> {
         match items.integers() {
             Some(integers) => Ok(integers),
             None if self.is_strict => items.map(integer).collect(),
@@ -528,15 +534,15 @@ impl Context<'_> {
     }
 
     /// Returns the value that represents a result of the wrong shape.
-    fn malformed(self, expected: &str, datum: Datum<'_>) -> Result<Value, Misfit> {
+    fn malformed(self, expected: &str, datum: Datum<'_>) -> Result<Value, FieldError> {
         if self.is_strict {
-            return Err(Misfit::expected("value", expected, datum));
+            return Err(FieldError::expected("value", expected, datum));
         }
         Ok(datum.to_malformed())
     }
 
     #[inline]
-    fn key(self, datum: Datum<'_>) -> Result<Key, Misfit> {
+    fn key(self, datum: Datum<'_>) -> Result<Key, FieldError> {
         key(datum).map(|key| self.scoped(key))
     }
 
@@ -557,25 +563,29 @@ const PAIRS: &str = "[[key, value], ...], one pair for each requested key";
 fn list<'t, T>(
     datum: Datum<'t>,
     what: &str,
-    item: impl Fn(Datum<'t>) -> Result<T, Misfit>,
-) -> Result<Vec<T>, Misfit> {
+    item: impl Fn(Datum<'t>) -> Result<T, FieldError>,
+) -> Result<Vec<T>, FieldError> {
     match datum {
         Datum::List(items) | Datum::Set(items) => items.map(item).collect(),
-        _ => Err(Misfit::expected("value", what, datum)),
+        _ => Err(FieldError::expected("value", what, datum)),
     }
 }
 
 /// Parses the argument of an `add`, `remove` or `append`.
 #[inline]
-fn added(datum: Datum<'_>) -> Result<i64, Misfit> {
+fn added(datum: Datum<'_>) -> Result<i64, FieldError> {
     match datum {
         Datum::Int(number) => Ok(number),
-        Datum::Nil => Err(Misfit::expected("value", "an element or an amount", datum)),
+        Datum::Nil => Err(FieldError::expected(
+            "value",
+            "an element or an amount",
+            datum,
+        )),
         _ => Ok(elements::intern(datum.to_value())),
     }
 }
 
-fn integer(datum: Datum<'_>) -> Result<i64, Misfit> {
+fn integer(datum: Datum<'_>) -> Result<i64, FieldError> {
     let what = match datum {
         Datum::Int(number) => return Ok(number),
         Datum::Word(word)
@@ -587,18 +597,18 @@ fn integer(datum: Datum<'_>) -> Result<i64, Misfit> {
         }
         _ => "an integer",
     };
-    Err(Misfit::expected("value", what, datum))
+    Err(FieldError::expected("value", what, datum))
 }
 
 #[inline(always)]
-pub fn key(datum: Datum<'_>) -> Result<Key, Misfit> {
+pub fn key(datum: Datum<'_>) -> Result<Key, FieldError> {
     match datum {
         Datum::Int(number) => Ok(Key::Int(number)),
         _ => other_key(datum),
     }
 }
 
-fn other_key(datum: Datum<'_>) -> Result<Key, Misfit> {
+fn other_key(datum: Datum<'_>) -> Result<Key, FieldError> {
     match datum {
         Datum::Nil => Ok(SINGLE_KEY),
         Datum::Text(text) => Ok(Key::from(text)),
@@ -606,7 +616,7 @@ fn other_key(datum: Datum<'_>) -> Result<Key, Misfit> {
         Datum::Word(word) => Ok(canonical_number(word).as_deref().unwrap_or(word).into()),
         _ => match datum.to_value() {
             Value::Text(data) if !matches!(datum, Datum::Other(_)) => Ok(Key::Text(data)),
-            _ => Err(Misfit::expected(
+            _ => Err(FieldError::expected(
                 "key",
                 "an integer, a string or a collection",
                 datum,

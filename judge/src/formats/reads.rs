@@ -275,7 +275,7 @@ enum Kind {
 #[derive(Clone, Copy, Default)]
 struct Usage {
     written: bool,
-    /// It was the target of a cas, a delete or a write of nil.
+    /// Whether the object was the target of a cas, a delete or a write of nil.
     replaced: bool,
     concatenated: bool,
     added: bool,

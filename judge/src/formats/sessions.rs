@@ -11,7 +11,7 @@ use std::io::BufRead;
 use std::ops::Range;
 
 /// Synthetic interval between events, since these formats have no timestamps.
-const STEP: u64 = 1_000_000;
+const STEP_NS: u64 = 1_000_000;
 
 /// A compact representation of a whole file, using 16 bytes per line.
 #[derive(Default)]
@@ -131,7 +131,7 @@ impl Table {
             0 if self.zero_is_nil && !zeros.contains(&step.key) => Seen::Value(Value::Nil),
             value => Seen::Value(value.into()),
         };
-        let asked = |step: &Step| match (Key::Int(self.keys[step.key as usize]), step.is_write()) {
+        let to_mop = |step: &Step| match (Key::Int(self.keys[step.key as usize]), step.is_write()) {
             (key, true) => Mop::Write {
                 key,
                 value: step.value.into(),
@@ -139,14 +139,14 @@ impl Table {
             (key, false) => Mop::Read { key },
         };
         let op = |steps: &[Step]| Op::Txn {
-            ops: steps.iter().map(asked).collect(),
+            ops: steps.iter().map(to_mop).collect(),
         };
         let mut events = Vec::with_capacity(2 * (self.transactions.len() + self.aborted.len()));
         let mut push = |process: u32, phase: Phase, op: Op| {
             let index = events.len() as u64;
             events.push(Event {
                 index,
-                time: index * STEP,
+                time: index * STEP_NS,
                 process: ProcessId(process.into()),
                 phase,
                 op,

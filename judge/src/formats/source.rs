@@ -47,26 +47,26 @@ pub struct Source<'r> {
     /// The current line or event.
     text: Vec<u8>,
     /// The splitter for files that do not have one event per line.
-    events: Option<Events>,
+    events: Option<EventSplitter>,
     /// Maximum length of an event in bytes.
-    bytes_max: usize,
+    max_bytes: usize,
 }
 
 /// Finds the boundaries of events that are inside an array or span several lines.
-struct Events {
+struct EventSplitter {
     notation: Notation,
     /// The bracket that closes the enclosing list of events.
-    around: Option<u8>,
+    closing_bracket: Option<u8>,
     depth: usize,
-    in_text: bool,
-    in_remark: bool,
+    in_string: bool,
+    in_comment: bool,
     escaped: bool,
     /// The line and column of the next byte.
     line: u64,
     column: usize,
 }
 
-/// The bytes that may change the state of [`Events`] within an event.
+/// The bytes that may change the state of [`EventSplitter`] within an event.
 static IS_SIGNIFICANT: [bool; 256] = {
     let mut table = [false; 256];
     let mut bytes: &[u8] = b"\\\";{[()]}\n";
@@ -85,7 +85,7 @@ enum Byte {
     /// The byte is the last one of the event.
     Last,
     /// The event ended just before this byte.
-    Behind,
+    After,
 }
 
 impl<'r> Source<'r> {
@@ -97,7 +97,7 @@ impl<'r> Source<'r> {
             column: 1,
             text: Vec::new(),
             events: None,
-            bytes_max: LINE_BYTES_MAX,
+            max_bytes: LINE_BYTES_MAX,
         }
     }
 
@@ -150,9 +150,9 @@ impl<'r> Source<'r> {
 
     /// Returns `found`, or an error if the current line or event is too long.
     fn found(&self, found: Next) -> Result<Next, ReadError> {
-        let most = LINE_BYTES_MAX >> 20;
-        if self.text.len() > self.bytes_max {
-            Err(self.error(0, format!("the line is longer than {most} MiB")))
+        let max_mib = LINE_BYTES_MAX >> 20;
+        if self.text.len() > self.max_bytes {
+            Err(self.error(0, format!("the line is longer than {max_mib} MiB")))
         } else {
             Ok(found)
         }
@@ -167,13 +167,13 @@ impl<'r> Source<'r> {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => return self.failed(error),
             };
-            let room = self.bytes_max + 1 - self.text.len();
+            let room = self.max_bytes + 1 - self.text.len();
             let part = &part[..part.len().min(room)];
             let end = memchr::memchr(b'\n', part);
             let taken = end.map_or(part.len(), |end| end + 1);
             self.text.extend_from_slice(&part[..taken]);
             self.input.consume(taken);
-            if end.is_some() || taken == 0 || self.text.len() > self.bytes_max {
+            if end.is_some() || taken == 0 || self.text.len() > self.max_bytes {
                 break;
             }
         }
@@ -199,7 +199,7 @@ impl<'r> Source<'r> {
     pub fn expect_events(&mut self, notation: Notation) {
         let line = std::mem::take(&mut self.text);
         let input = std::mem::replace(&mut self.input, Box::new(io::empty()));
-        self.events = Some(Events::new(notation, self.line.max(1)));
+        self.events = Some(EventSplitter::new(notation, self.line.max(1)));
         self.input = Box::new(Cursor::new(line).chain(input));
     }
 
@@ -216,7 +216,7 @@ impl<'r> Source<'r> {
                 Err(error) => return self.failed(error),
             };
             if part.is_empty() {
-                break match (self.text.is_empty(), events.around) {
+                break match (self.text.is_empty(), events.closing_bracket) {
                     (false, _) => Next::Last,
                     (true, None) => Next::End,
                     (true, Some(_)) => Next::Cut,
@@ -238,14 +238,14 @@ impl<'r> Source<'r> {
     }
 }
 
-impl Events {
+impl EventSplitter {
     fn new(notation: Notation, line: u64) -> Self {
         Self {
             notation,
-            around: None,
+            closing_bracket: None,
             depth: 0,
-            in_text: false,
-            in_remark: false,
+            in_string: false,
+            in_comment: false,
             escaped: false,
             line,
             column: 1,
@@ -259,7 +259,7 @@ impl Events {
         let mut at = 0;
         while at < part.len() {
             // Most bytes of an event change no state, and are copied in runs.
-            if !event.is_empty() && !self.in_remark && !self.escaped {
+            if !event.is_empty() && !self.in_comment && !self.escaped {
                 let rest = &part[at..];
                 let run = rest
                     .iter()
@@ -270,9 +270,9 @@ impl Events {
                 at += run;
             }
             let Some(&byte) = part.get(at) else { break };
-            let found = self.look(byte, !event.is_empty());
+            let found = self.classify(byte, !event.is_empty());
             match found {
-                Byte::Behind => return (at, start, true),
+                Byte::After => return (at, start, true),
                 Byte::Between => {}
                 Byte::Inside | Byte::Last => {
                     start = start.or(Some((self.line, self.column)));
@@ -292,29 +292,29 @@ impl Events {
     }
 
     /// Classifies a byte and updates the state. `begun` is true if the event already has some bytes.
-    fn look(&mut self, byte: u8, begun: bool) -> Byte {
+    fn classify(&mut self, byte: u8, begun: bool) -> Byte {
         let is_edn = self.notation == Notation::Edn;
         match byte {
-            _ if self.in_remark => self.in_remark = byte != b'\n',
+            _ if self.in_comment => self.in_comment = byte != b'\n',
             _ if self.escaped => self.escaped = false,
             // A backslash also starts an EDN character literal, such as `\{`.
             b'\\' => self.escaped = true,
-            b'"' => self.in_text = !self.in_text,
-            _ if self.in_text => {}
-            b';' if is_edn => self.in_remark = true,
-            _ if self.depth == 0 && self.around == Some(byte) => {
+            b'"' => self.in_string = !self.in_string,
+            _ if self.in_string => {}
+            b';' if is_edn => self.in_comment = true,
+            _ if self.depth == 0 && self.closing_bracket == Some(byte) => {
                 if begun {
-                    return Byte::Behind;
+                    return Byte::After;
                 }
-                self.around = None;
+                self.closing_bracket = None;
                 return Byte::Between;
             }
-            b'[' if !begun && self.around.is_none() => {
-                self.around = Some(b']');
+            b'[' if !begun && self.closing_bracket.is_none() => {
+                self.closing_bracket = Some(b']');
                 return Byte::Between;
             }
-            b'(' if is_edn && !begun && self.around.is_none() => {
-                self.around = Some(b')');
+            b'(' if is_edn && !begun && self.closing_bracket.is_none() => {
+                self.closing_bracket = Some(b')');
                 return Byte::Between;
             }
             b'{' | b'[' | b'(' => self.depth += 1,
@@ -327,7 +327,7 @@ impl Events {
             _ => {}
         }
         let is_space = byte == b',' || byte.is_ascii_whitespace();
-        if !begun && (is_space || self.in_remark) {
+        if !begun && (is_space || self.in_comment) {
             Byte::Between
         } else {
             Byte::Inside
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_found_wherever_they_stand() {
+    fn events_are_found_in_any_layout() {
         let json = [
             (
                 "[{\"a\":1},\n {}]\n",
@@ -395,11 +395,11 @@ mod tests {
     }
 
     #[test]
-    fn an_event_without_end_does_not_fill_the_memory() {
+    fn an_endless_event_does_not_exhaust_memory() {
         let endless = io::BufReader::new(io::repeat(b'['));
         let mut source = Source::new(endless, "h");
         source.expect_events(Notation::Json);
-        source.bytes_max = 10_000;
+        source.max_bytes = 10_000;
         let error = source.next_event().unwrap_err().to_string();
         assert_eq!(error, "h:1:2: the line is longer than 64 MiB");
     }

@@ -68,7 +68,7 @@ fn jepsen_events_are_read_one_by_one_or_from_a_vector_or_as_records() {
 }
 
 #[test]
-fn what_was_read_tells_the_kind_of_read() {
+fn the_result_determines_the_kind_of_read() {
     let read = |value: &str| {
         let history = edn(&format!(
             "{{:process 0 :type :invoke :f :read :value nil}} {{:process 0 :type :ok :f :read :value {value}}}"
@@ -117,7 +117,7 @@ fn a_read_of_nil_is_left_out_unless_nil_is_wanted() {
 }
 
 #[test]
-fn values_of_independent_keys_are_taken_apart() {
+fn independent_keys_are_split_from_their_values() {
     let history = edn("
         {:process 0 :type :invoke :f :cas :value [7 [1 2]]}
         {:process 1 :type :invoke :f :read :value [\"x\" nil]}
@@ -153,7 +153,7 @@ fn transactions_keep_what_each_step_saw() {
 }
 
 #[test]
-fn a_process_that_goes_on_after_a_crash_is_a_new_one() {
+fn a_process_that_continues_after_a_crash_gets_a_new_id() {
     let history = edn("
         {:process 3 :type :invoke :f :write :value 1}
         {:process 3 :type :info :f :write :value :timed-out}
@@ -193,7 +193,7 @@ fn a_drain_takes_all_values_and_finds_the_queue_empty() {
 }
 
 #[test]
-fn what_a_drain_did_not_find_is_lost() {
+fn a_value_that_a_drain_misses_is_lost() {
     let judged = |drained: &str| {
         let history = edn(&format!(
             "{{:process 3 :type :invoke :f :enqueue :value 7}}
@@ -213,7 +213,7 @@ fn what_a_drain_did_not_find_is_lost() {
 }
 
 #[test]
-fn what_edn_has_besides_is_passed_over_or_kept_as_text() {
+fn other_edn_syntax_is_skipped_or_kept_as_text() {
     let history = edn(
         "{:process 0N :type :invoke :f :write :value 1/2 :clock #inst \"2026\" :chars [\\a \\newline \\[] :x #{} :y ##Inf #_ #_ 1 2}",
     );
@@ -228,7 +228,7 @@ fn what_edn_has_besides_is_passed_over_or_kept_as_text() {
 }
 
 #[test]
-fn errors_in_edn_name_their_place() {
+fn edn_errors_include_their_position() {
     let invoke = "{:process 0 :type :invoke :f :write :value 1}\n";
     for (text, expected) in [
         ("]", "h:2:1: unmatched ]"),
@@ -267,7 +267,7 @@ fn errors_in_edn_name_their_place() {
 }
 
 #[test]
-fn nesting_without_end_is_an_error_and_no_overflow() {
+fn unbounded_nesting_is_an_error_instead_of_a_stack_overflow() {
     for open in ["[", "{", "#{", "#_", "#a ", "(", "[{", "#_[", "#t{"] {
         let text = format!("{{:process 0 :value {}", open.repeat(1_000_000));
         let error = read_as(Format::JepsenEdn, &text).unwrap_err();
@@ -279,7 +279,7 @@ fn nesting_without_end_is_an_error_and_no_overflow() {
 }
 
 #[test]
-fn a_file_cut_anywhere_is_read_up_to_the_cut_whatever_its_format() {
+fn a_truncated_file_is_read_up_to_the_truncation_in_every_format() {
     let kinds = [
         (
             Format::JepsenEdn,
@@ -308,7 +308,7 @@ fn a_file_cut_anywhere_is_read_up_to_the_cut_whatever_its_format() {
 }
 
 #[test]
-fn of_a_log_only_the_lines_of_operations_count() {
+fn only_the_operation_lines_of_a_log_are_used() {
     let history = read_as(
         Format::PorcupineLog,
         "INFO  jepsen.core - Worker 0 starting
@@ -352,7 +352,7 @@ INFO  jepsen.util - 5\t:fail\t:write\t3\t:refused
 }
 
 #[test]
-fn in_logs_of_key_value_stores_the_empty_text_is_nil() {
+fn the_empty_string_is_nil_in_key_value_logs() {
     let history = read_as(
         Format::PorcupineKv,
         "{:process 0, :type :invoke, :f :get, :key \"5\", :value nil}
@@ -372,7 +372,7 @@ fn in_logs_of_key_value_stores_the_empty_text_is_nil() {
 }
 
 #[test]
-fn sessions_become_processes_with_as_little_real_time_as_can_be() {
+fn sessions_become_maximally_concurrent_processes() {
     let history = read_as(
         Format::Plume,
         "w(1,5,0,0)\nr(1,0,1,7)\nr(1,5,0,1)\nw(1,6,9,-1)\n",
@@ -444,7 +444,7 @@ fn formats_are_recognized_and_named() {
 }
 
 #[test]
-fn more_text_than_is_allowed_is_cut_off_and_that_is_said() {
+fn input_beyond_the_limit_is_truncated_and_flagged() {
     let event = |kind| format!("{{:process 0 :type :{kind} :f :write :value 5}}\n");
     let text = event("invoke") + &event("ok");
     let reading_of = |text_max| {
@@ -465,7 +465,7 @@ fn more_text_than_is_allowed_is_cut_off_and_that_is_said() {
 }
 
 #[test]
-fn the_value_may_come_with_the_answer() {
+fn the_completion_may_supply_the_value() {
     let written = |invoked: &str, answered: &str, f: &str| {
         let history = edn(&format!(
             "{{:process 0 :type :invoke :f {f} :value {invoked}}} {{:process 0 :type :ok :f {f} :value {answered}}}"
@@ -498,7 +498,7 @@ fn the_value_may_come_with_the_answer() {
 }
 
 #[test]
-fn what_is_misspelt_or_out_of_order_in_edn_is_refused() {
+fn misspelled_fields_and_out_of_order_events_in_edn_are_rejected() {
     for (text, expected) in [
         (
             "{:process 0 :type :invoke :f :write :val 3}",
@@ -531,7 +531,7 @@ fn what_is_misspelt_or_out_of_order_in_edn_is_refused() {
 }
 
 #[test]
-fn the_log_of_a_jepsen_run_is_read_as_it_is_written_today() {
+fn the_current_jepsen_log_format_is_parsed() {
     let line = |clock: &str, rest: &str| {
         format!("2031-05-06 07:{clock}{{GMT}}\tINFO\t[jepsen worker 3] jepsen.{rest}\n")
     };
@@ -586,13 +586,13 @@ fn json_is_recognized_in_an_array_and_under_any_name() {
 }
 
 #[test]
-fn an_empty_file_is_called_so() {
+fn an_empty_file_causes_a_warning() {
     let reading = read(&b""[..], "h.edn", Options::default()).unwrap();
     assert_eq!(reading.notes, ["the file is empty"]);
 }
 
 #[test]
-fn numbers_of_transactions_have_64_bits_with_sign() {
+fn numbers_in_session_formats_are_signed_64_bit_integers() {
     for (format, text) in [
         (Format::Plume, "w(1,18446744073709551615,0,0)\n"),
         (Format::Awdit, "w 1 18446744073709551615\n"),
@@ -606,7 +606,7 @@ fn numbers_of_transactions_have_64_bits_with_sign() {
 }
 
 #[test]
-fn a_converted_history_still_tells_sessions_only() {
+fn conversion_preserves_sessions_only() {
     // In event order, the read begins long after the first write was overwritten, but the real order is unknown.
     let stale = [
         (
@@ -709,7 +709,7 @@ fn a_read_of_nil_can_be_left_out_of_json_too() {
 }
 
 #[test]
-fn transactions_may_be_called_by_what_they_do() {
+fn transactions_may_be_named_read_or_write() {
     let history = edn("{:process 5 :type :invoke :f :write :value [[:w 8 1]]}
         {:process 5 :type :ok :f :write :value [[:w 8 1]]}
         {:process 6 :type :invoke :f :read :value [[:r 8 nil] [:r 9 nil]]}
@@ -726,7 +726,7 @@ fn transactions_may_be_called_by_what_they_do() {
 }
 
 #[test]
-fn times_may_cross_where_events_are_numbered() {
+fn times_may_decrease_if_events_have_indices() {
     let event = |index, time, kind| {
         format!("{{:index {index} :time {time} :process 2 :type {kind} :f :write :value 6}}\n")
     };

@@ -8,15 +8,15 @@
 //! | the clock was set back | an operation completes before it began | accepted |
 //! | logs of several clients were concatenated | neither of the above, or no earlier process appears after the jump | rejected |
 
-use super::line::{Line, Who};
+use super::line::{Actor, Line};
 use crate::ProcessId;
 use crate::history::structure::ByProcess;
 
 /// Backward jumps of up to this many nanoseconds are always accepted, provided that they are also small relative to the
 /// elapsed time.
-const CROSSING_MAX: u64 = 10_000_000;
+const MAX_JITTER_NS: u64 = 10_000_000;
 /// A backward jump is small if it is at most the time since the first event divided by this.
-const CROSSING_PART: u64 = 100;
+const JITTER_DIVISOR: u64 = 100;
 
 /// Tracks the timestamps of a sequence of events, in nanoseconds.
 #[derive(Debug, Default)]
@@ -30,9 +30,9 @@ pub struct Times {
     events: u64,
     last: ByProcess<Last>,
     /// Backward jumps after which no earlier process has appeared yet, each with its event number.
-    joints: Vec<(u64, Backwards)>,
+    jumps: Vec<(u64, BackwardJump)>,
     /// The first of these jumps that a delayed thread cannot explain.
-    joined: Option<Backwards>,
+    joined: Option<BackwardJump>,
 }
 
 /// The last event of a process.
@@ -49,7 +49,7 @@ struct Last {
 #[error(
     "time goes back from {from} to {to}: events must be in chronological order; if logs of several clients were concatenated, sort their lines by time"
 )]
-pub struct Backwards {
+pub struct BackwardJump {
     pub line: u64,
     from: u64,
     to: u64,
@@ -71,7 +71,7 @@ impl Times {
     /// Records the next event, which is on line `number`. An event without a time is placed `step` after the previous
     /// one.
     #[inline]
-    pub fn take(&mut self, line: &Line<'_>, number: u64, step: u64) -> Result<(), Backwards> {
+    pub fn take(&mut self, line: &Line<'_>, number: u64, step: u64) -> Result<(), BackwardJump> {
         let time = match line.time {
             None => self.latest.saturating_add(step),
             // Explicit indices make the order certain.
@@ -83,40 +83,40 @@ impl Times {
     }
 
     /// Returns an event's time, corrected for the clock being set back.
-    fn follow(&mut self, line: &Line<'_>, number: u64, written: u64) -> Result<u64, Backwards> {
+    fn follow(&mut self, line: &Line<'_>, number: u64, written: u64) -> Result<u64, BackwardJump> {
         let shift = self.set_back.map_or(0, |(by, _)| by);
         let mut time = written.saturating_add(shift);
         let first = *self.first.get_or_insert(time);
         let process = ProcessId(match line.who {
-            Who::Process(process) => process,
-            Who::Nemesis | Who::Named => u64::MAX,
+            Actor::Process(process) => process,
+            Actor::Nemesis | Actor::Named => u64::MAX,
         });
         let last = self.last.get(process).copied();
         if let Some(last) = last {
             while self
-                .joints
+                .jumps
                 .pop_if(|(event, _)| *event > last.event)
                 .is_some()
             {}
         }
         self.events += 1;
         let back = self.latest.saturating_sub(time);
-        let part = self.latest.saturating_sub(first) / CROSSING_PART;
-        if back > CROSSING_MAX || (back > part && !self.logged) {
-            let backwards = Backwards {
+        let part = self.latest.saturating_sub(first) / JITTER_DIVISOR;
+        if back > MAX_JITTER_NS || (back > part && !self.logged) {
+            let backwards = BackwardJump {
                 line: number,
                 from: self.latest - shift,
                 to: written,
             };
-            let completes = line.who != Who::Nemesis && line.kind != "invoke";
+            let completes = line.who != Actor::Nemesis && line.kind != "invoke";
             match last {
-                None => self.joints.push((self.events, backwards)),
+                None => self.jumps.push((self.events, backwards)),
                 Some(last) if time < last.time && (completes || self.logged) => {
                     self.set_back.get_or_insert((0, number)).0 += back;
                     time = self.latest;
                 }
                 Some(last) if time >= last.latest || self.logged => {}
-                Some(_) => self.joined = Some(self.joint().ok_or(backwards)?),
+                Some(_) => self.joined = Some(self.concatenation_point().ok_or(backwards)?),
             }
         }
         let (event, latest) = (self.events, self.latest.max(time));
@@ -133,9 +133,9 @@ impl Times {
 
     /// Returns the jump at which one log was appended to another that overlaps it in time. Call this after the last
     /// event.
-    pub fn joint(&self) -> Option<Backwards> {
+    pub fn concatenation_point(&self) -> Option<BackwardJump> {
         self.joined
-            .or(self.joints.first().map(|(_, backwards)| *backwards))
+            .or(self.jumps.first().map(|(_, backwards)| *backwards))
     }
 
     pub fn note(&self) -> Option<String> {

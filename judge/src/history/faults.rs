@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_tells_what_its_kind_does_and_one_of_before_is_known_by_its_name() {
+    fn traits_come_from_the_record_or_from_the_name_in_old_records() {
         let old = read(r#"{"fault":1,"step":"intend","time":5,"kind":"lag","targets":["n1"]}"#);
         assert!(old.traits().forces_image && old.traits().keeps_away);
         let new = read(
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_colour_of_later_is_drawn_pale() {
+    fn an_unknown_color_falls_back_to_muted() {
         let traits: FaultTraits = serde_json::from_str(r#"{"color":"violet"}"#).unwrap();
         assert_eq!(traits, FaultTraits::default());
     }

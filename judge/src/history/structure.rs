@@ -49,7 +49,7 @@ pub(crate) struct ByProcess<T> {
 }
 
 /// Ids from this value on are stored in the hash map.
-const LARGE: u64 = 1 << 14;
+const MAX_DENSE_ID: u64 = 1 << 14;
 
 /// A pending operation. `O` is an [`Op`], or a reference to one if the events outlive it.
 #[derive(Debug)]
@@ -164,7 +164,7 @@ impl<T> Default for ByProcess<T> {
 
 impl<T> ByProcess<T> {
     pub fn get(&self, process: ProcessId) -> Option<&T> {
-        if process.0 < LARGE {
+        if process.0 < MAX_DENSE_ID {
             self.small.get(process.0 as usize)?.as_ref()
         } else {
             self.large.get(&process)
@@ -172,7 +172,7 @@ impl<T> ByProcess<T> {
     }
 
     pub fn get_mut(&mut self, process: ProcessId) -> Option<&mut T> {
-        if process.0 < LARGE {
+        if process.0 < MAX_DENSE_ID {
             self.small.get_mut(process.0 as usize)?.as_mut()
         } else {
             self.large.get_mut(&process)
@@ -181,7 +181,7 @@ impl<T> ByProcess<T> {
 
     #[inline]
     pub fn insert(&mut self, process: ProcessId, what: T) {
-        if process.0 >= LARGE {
+        if process.0 >= MAX_DENSE_ID {
             self.large.insert(process, what);
             return;
         }

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 /// Maximum age, in nanoseconds, of the archive lag that a server reports in a status sample.
-const LATE: u64 = 50_000_000;
+const MAX_SAMPLE_DELAY_NS: u64 = 50_000_000;
 
 /// The key in a fault's proof that has the time at which the restored backup began, in nanoseconds.
 pub const BACKUP_BEGAN: &str = "backup_began";
@@ -19,27 +19,27 @@ pub const BACKUP_BEGAN: &str = "backup_began";
 /// Returns the intervals whose acknowledged writes each fault may have lost. Each begins with the restored backup, or
 /// at the end of the archive according to the leader's last report, and ends when the restore starts.
 pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
-    let of = |id: u32, step: Step| {
+    let find_step = |id: u32, step: Step| {
         let mut records = faults.iter();
         records.find(|record| record.fault == id && record.step == step)
     };
     let effective = faults.iter().filter(|record| {
-        let intended = of(record.fault, Step::Intend);
+        let intended = find_step(record.fault, Step::Intend);
         let traits = intended.map(FaultRecord::traits).unwrap_or_default();
         record.step == Step::Effective && traits.takes_back
     });
     let span = |lost: &FaultRecord| {
-        let told = samples.iter().filter(|sample| sample.time <= lost.time);
-        let archived = told
+        let earlier = samples.iter().filter(|sample| sample.time <= lost.time);
+        let archived = earlier
             .filter_map(|sample| Some((sample.time, sample.archive_lag_ms?)))
             .max_by_key(|(time, _)| *time)
-            .map(|(time, lag_ms)| time.saturating_sub(lag_ms * 1_000_000 + LATE));
+            .map(|(time, lag_ms)| time.saturating_sub(lag_ms * 1_000_000 + MAX_SAMPLE_DELAY_NS));
         let backed_up = lost
             .proof
             .get(BACKUP_BEGAN)
             .and_then(|began| began.as_u64());
         let from = backed_up.or(archived)?;
-        let until = of(lost.fault, Step::Heal).map_or(u64::MAX, |heal| heal.time);
+        let until = find_step(lost.fault, Step::Heal).map_or(u64::MAX, |heal| heal.time);
         Some(from..until)
     };
     effective.filter_map(span).collect()
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_archive_was_known_to_lack_may_be_gone_and_nothing_else() {
+    fn only_writes_within_the_known_archive_lag_may_be_lost() {
         let ms = 1_000_000;
         assert_eq!(validity(&history()), Validity::Invalid);
         let within = |from: u64| history().unanswered_within(&[from * ms..950 * ms]);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_of_the_leader_before_the_loss_counts() {
+    fn the_last_leader_report_before_the_loss_is_used() {
         let record = |step, time| -> FaultRecord {
             let record = serde_json::json!({
                 "fault": 3, "step": step, "time": time, "kind": "flood", "targets": ["n1"],

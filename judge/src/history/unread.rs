@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Maximum number of unknown field names to list.
-const NAMES_MAX: usize = 12;
+const MAX_NAMES: usize = 12;
 const MAX_NAME_CHARS: usize = 60;
 
 /// Alternative field names that other tools use. Typos are detected without this table.
@@ -38,7 +38,7 @@ pub struct Unread {
     names: BTreeMap<String, u64>,
     others: u64,
     /// The line of the first event that lacks a required value.
-    nothing: Option<u64>,
+    first_missing_value: Option<u64>,
 }
 
 impl Unread {
@@ -47,16 +47,16 @@ impl Unread {
             if self.names.contains_key(*name) {
                 continue;
             }
-            if self.names.len() < NAMES_MAX {
-                drop(self.names.insert((*name).to_owned(), line))
+            if self.names.len() < MAX_NAMES {
+                self.names.insert((*name).to_owned(), line);
             } else {
-                self.others += 1
+                self.others += 1;
             }
         }
     }
 
     pub fn without_value(&mut self, line: u64) {
-        self.nothing.get_or_insert(line);
+        self.first_missing_value.get_or_insert(line);
     }
 
     /// Returns one warning for each kind of problem.
@@ -68,7 +68,7 @@ impl Unread {
                 .iter()
                 .map(|(name, line)| {
                     let shown = shakedown_text::shown::short(name, MAX_NAME_CHARS);
-                    format!("{shown:?} (line {line}{})", instead_of(name))
+                    format!("{shown:?} (line {line}{})", suggestion(name))
                 })
                 .collect();
             let others = match self.others {
@@ -80,7 +80,7 @@ impl Unread {
                 names.join(", ")
             ));
         }
-        if let Some(line) = self.nothing {
+        if let Some(line) = self.first_missing_value {
             notes.push(format!(
                 "a missing \"value\" was treated as nil, first on line {line}"
             ));
@@ -90,7 +90,7 @@ impl Unread {
 }
 
 /// Suggests the known field that `name` may stand for.
-fn instead_of(name: &str) -> String {
+fn suggestion(name: &str) -> String {
     let mut fields = SYNONYMS.iter().map(|(field, _)| *field);
     let field = fields.find(|field| meant(field, &[name]).is_some());
     field.map_or_else(String::new, |field| format!(", did you mean {field:?}?"))

@@ -353,15 +353,15 @@ impl<'l> Analysis<'l, '_> {
             meter.work(1 + poll.records.len())?;
             // The next record must have at least offset `min_offset`, and must not skip a record at or after offset
             // `next`.
-            let (mut due, mut next, mut previous) = (i64::MIN, i64::MAX, None);
+            let (mut min_offset, mut next, mut previous) = (i64::MIN, i64::MAX, None);
             match poll.start {
                 Start::Anywhere => {}
-                Start::Offset(from) => (due, next) = (from, from),
+                Start::Offset(from) => (min_offset, next) = (from, from),
                 Start::After { committed, latest } => {
                     let ends = [committed, latest].map(|at| self.last_record(&polls[at]));
                     if let [Some(committed), Some(latest)] = ends {
-                        due = committed.offset.saturating_add(1);
-                        next = latest.offset.saturating_add(1).max(due);
+                        min_offset = committed.offset.saturating_add(1);
+                        next = latest.offset.saturating_add(1).max(min_offset);
                         previous = Some(committed).filter(|record| record.by != poll.by);
                     }
                 }
@@ -379,11 +379,11 @@ impl<'l> Analysis<'l, '_> {
                 let earlier = previous.take();
                 let after = || earlier.map_or_else(String::new, |one| format!(", after {one}"));
                 let involved = [poll.by].into_iter().chain(earlier.map(|one| one.by));
-                if record.offset < due {
+                if record.offset < min_offset {
                     self.findings.add("reordered", || {
                         let after = after();
                         let text = format!(
-                            "non-monotonic poll of log {key}: {record}, but the offset had to be at least {due}{after}"
+                            "non-monotonic poll of log {key}: {record}, but the offset had to be at least {min_offset}{after}"
                         );
                         Case::new(text, involved)
                     });
@@ -403,8 +403,8 @@ impl<'l> Analysis<'l, '_> {
                         });
                     }
                 }
-                due = record.offset.saturating_add(1);
-                next = due;
+                min_offset = record.offset.saturating_add(1);
+                next = min_offset;
             }
         }
         Ok(doubt)

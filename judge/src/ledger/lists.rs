@@ -53,10 +53,11 @@ impl List<'_> {
     /// Returns the reads that determine the list's final contents, in order. Processes may query different servers, so
     /// each one's last read counts, unless a fault occurred between it and the last read overall.
     pub fn final_reads(&self) -> Vec<&Read<'_>> {
-        let mut heard = HashSet::new();
+        let mut seen_processes = HashSet::new();
         let mut reads = Vec::new();
         for read in self.reads.iter().rev().filter(|read| read.is_final) {
-            if (reads.is_empty() || read.after_faults) && heard.insert(read.event.process) {
+            if (reads.is_empty() || read.after_faults) && seen_processes.insert(read.event.process)
+            {
                 reads.push(read);
             }
         }

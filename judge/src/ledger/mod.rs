@@ -16,7 +16,7 @@
 //!
 //! `lists` groups the operations by list, `analysis` compares them, and this file builds the verdict.
 
-mod judge;
+mod analysis;
 mod lists;
 
 use crate::verdict::{Budget, Checker, Verdict};
@@ -24,7 +24,7 @@ use crate::{History, Key, Op, Ret};
 use serde::Serialize;
 
 /// Maximum number of offending operations to list for each kind of violation.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Checks the `append` and `list` operations of a history.
 #[derive(Clone, Copy, Debug)]
@@ -119,7 +119,7 @@ impl Ledger {
     /// Checks a history and returns typed results. [`check`](Checker::check) converts them to a verdict.
     pub fn judge(&self, history: &History) -> Judgement {
         match lists::collect(history, self.wanted) {
-            Ok(lists) => judge::judge(&lists, self.group),
+            Ok(lists) => analysis::analyze(&lists, self.group),
             Err(reason) => Judgement {
                 unknown: Some(reason),
                 ..Judgement::default()

@@ -13,7 +13,7 @@ const PADDING: i32 = 9;
 /// The x coordinate of the arrows between boxes.
 const ARROW: i32 = BOX + 26;
 const HEAD: i32 = 5;
-const NARROWEST: i32 = 416;
+const MIN_WIDTH: i32 = 416;
 /// The x coordinate of a dependency's name. Its evidence follows at `WHY`.
 const NAME: i32 = ARROW + 14;
 const NAME_WIDTH: i32 = 62;
@@ -34,14 +34,14 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Picture {
     let names = anomaly.steps.iter().map(|step| text::width(&name(step)));
     let text_left = BOX + PADDING + names.fold(0, i32::max) + PADDING;
     let longest = anomaly.steps.iter().map(|step| {
-        let boxed = text_left + text::width(said(step)) + PADDING + 4;
+        let boxed = text_left + text::width(text_without_name(step)) + PADDING + 4;
         boxed.max(WHY + text::width(&step.why) + 2)
     });
     // Shrink to the widest text plus a margin.
-    let width = width.min((longest.fold(0, i32::max) * 11 / 10).max(NARROWEST));
+    let width = width.min((longest.fold(0, i32::max) * 11 / 10).max(MIN_WIDTH));
     let mut end = 4;
     let rows = anomaly.steps.iter().map(|step| {
-        let lines = text::wrap(said(step), width - text_left - PADDING - 4);
+        let lines = text::wrap(text_without_name(step), width - text_left - PADDING - 4);
         let (top, bottom) = (end, end + lines.len() as i32 * LINE + 2 * PADDING - 3);
         let why = match step.edge {
             Some(_) => text::wrap(&step.why, width - WHY - 2),
@@ -74,9 +74,9 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Picture {
         for (at, row) in rows.iter().enumerate() {
             transaction(canvas, row);
             if let Some(edge) = &row.step.edge {
-                let (color, line) = look(edge);
+                let (color, line) = edge_style(edge);
                 if at + 1 == rows.len() {
-                    way_back(
+                    return_arrow(
                         canvas,
                         rows[0].top + (rows[0].bottom - rows[0].top) / 2,
                         row,
@@ -104,14 +104,14 @@ fn name(step: &CycleStep) -> String {
 }
 
 /// Returns a transaction's text without its leading name.
-fn said(step: &CycleStep) -> &str {
+fn text_without_name(step: &CycleStep) -> &str {
     let rest = step.text.strip_prefix(&name(step));
     rest.map_or(&step.text, |rest| rest.trim_start_matches(':').trim_start())
 }
 
 fn transaction(canvas: &mut Canvas, row: &Row<'_>) {
-    let told = format!("{}, invoked at index {}", row.step.text, row.step.index);
-    canvas.group("txn", &told, |canvas| {
+    let tooltip = format!("{}, invoked at index {}", row.step.text, row.step.index);
+    canvas.group("txn", &tooltip, |canvas| {
         let Frame { left, right, .. } = canvas.frame;
         let (top, bottom) = (row.top, row.bottom);
         canvas.bar((BOX, right), (top, bottom), Color::Quiet, 1.0);
@@ -157,7 +157,7 @@ fn dependency(canvas: &mut Canvas, row: &Row<'_>, edge: &str, color: Color) {
 }
 
 /// Draws the arrow from the last transaction back to the first.
-fn way_back(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line: Line) {
+fn return_arrow(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line: Line) {
     let below = last.end - 6;
     let way = [
         (ARROW, last.bottom),
@@ -176,7 +176,7 @@ fn way_back(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line: Li
 }
 
 /// Returns the color and line style for a type of dependency.
-fn look(edge: &str) -> (Color, Line) {
+fn edge_style(edge: &str) -> (Color, Line) {
     match edge {
         "ww" => (Color::Blue, Line::Solid(2)),
         "wr" => (Color::Green, Line::Solid(2)),

@@ -2,7 +2,7 @@
 //! operation is red, a strip below shows the state, and background bands mark faults.
 
 use super::layout::{Layout, Point};
-use super::{text, words};
+use super::{captions, text};
 use crate::explain::words::moment;
 use crate::explain::{Ending, Explanation, FaultSpan, LongestOrder, Shown};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Picture, Side};
@@ -40,7 +40,7 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
         }
     };
     let names = processes.iter().map(|one| text::width(&name(one)));
-    let layout = Layout::of(explanation, names.fold(40, i32::max) + 8, width);
+    let layout = Layout::new(explanation, names.fold(40, i32::max) + 8, width);
     let top = 6 + explanation.faults.len() as i32 * FAULT_LINE;
     let lanes_end = top + processes.len() as i32 * LANE + 4;
     let states_top = lanes_end + 22;
@@ -50,7 +50,7 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
         let stuck = &operations[place.stuck];
         // Wrap earlier, because this font is larger and bold.
         text::wrap(
-            &format!("✗ {}: {}", stuck.label, words::found(place)),
+            &format!("✗ {}: {}", stuck.label, captions::found(place)),
             room * 5 / 6,
         )
     });
@@ -58,14 +58,14 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
     let finding_top = states_top + if place.is_some() { 30 } else { 0 };
     let details_top = finding_top + finding.len() as i32 * LINE + 8;
     let details = |one: &Shown| text::wrap(&one.told, room);
-    let details_most = operations
+    let max_detail_lines = operations
         .iter()
         .map(|one| details(one).len())
         .max()
         .unwrap_or(1);
     let frame = Frame {
         width: layout.width(),
-        height: details_top + details_most as i32 * LINE + 4,
+        height: details_top + max_detail_lines as i32 * LINE + 4,
         left: layout.left,
         right: layout.right,
         top,
@@ -176,38 +176,38 @@ fn operation(canvas: &mut Canvas, operations: &[Shown], at: usize, layout: &Layo
         number(canvas, point, middle);
     }
     if one.stuck && layout.points.is_empty() {
-        wrong(canvas, ((from + to) / 2, middle));
+        violation_marker(canvas, ((from + to) / 2, middle));
     }
 }
 
 fn number(canvas: &mut Canvas, point: &Point, y: i32) {
     let Some(number) = point.number else {
-        return wrong(canvas, (point.x, y));
+        return violation_marker(canvas, (point.x, y));
     };
     canvas.dot((point.x, y), 8, Color::Blue, 1.0);
     let font = Font::SMALL.color(Color::Page).bold();
     canvas.label(number.to_string(), (point.x, y), font, Side::Center);
 }
 
-fn wrong(canvas: &mut Canvas, at: (i32, i32)) {
+fn violation_marker(canvas: &mut Canvas, at: (i32, i32)) {
     canvas.dot(at, 8, Color::Red, 1.0);
     canvas.cross(at, 3, Color::Page);
 }
 
 /// Draws the state strip. Each state starts at the linearization point that produces it.
 fn states(canvas: &mut Canvas, place: &LongestOrder, layout: &Layout, top: i32) {
-    let mut pieces: Vec<(i32, &str)> = vec![(layout.left, place.initial.as_str())];
+    let mut segments: Vec<(i32, &str)> = vec![(layout.left, place.initial.as_str())];
     for point in &layout.points {
         let taken = point.number.and_then(|number| place.order.get(number - 1));
         // An operation that leaves the state unchanged does not start a new segment.
-        match (taken, pieces.last()) {
+        match (taken, segments.last()) {
             (Some(taken), Some((_, before))) if taken.after != *before => {
-                pieces.push((point.x, &taken.after));
+                segments.push((point.x, &taken.after));
             }
             _ => {}
         }
     }
-    let ends = pieces.iter().skip(1).map(|(x, _)| *x);
+    let ends = segments.iter().skip(1).map(|(x, _)| *x);
     let ends: Vec<i32> = ends.chain([layout.right]).collect();
     let middle = top + 10;
     canvas.label(
@@ -216,7 +216,7 @@ fn states(canvas: &mut Canvas, place: &LongestOrder, layout: &Layout, top: i32) 
         Font::NAME.color(Color::Muted),
         Side::Left,
     );
-    for ((from, state), to) in pieces.into_iter().zip(ends) {
+    for ((from, state), to) in segments.into_iter().zip(ends) {
         canvas.group("", state, |canvas| {
             canvas.bar((from + 1, to - 1), (top, top + 20), Color::Quiet, 1.0);
             if to - from > text::width("xx") {
@@ -226,7 +226,7 @@ fn states(canvas: &mut Canvas, place: &LongestOrder, layout: &Layout, top: i32) 
         });
     }
     for point in layout.points.iter().filter(|point| point.number.is_none()) {
-        wrong(canvas, (point.x, middle));
+        violation_marker(canvas, (point.x, middle));
     }
 }
 
@@ -237,8 +237,8 @@ fn faults(canvas: &mut Canvas, faults: &[FaultSpan], layout: &Layout) {
         let top = 3 + row as i32 * FAULT_LINE;
         let room = layout.width() - from - 6;
         let until = fault.to.map_or("the end".to_owned(), moment);
-        let told = format!("{}, {} to {until}", fault.name, moment(fault.from));
-        canvas.group("", &told, |canvas| {
+        let tooltip = format!("{}, {} to {until}", fault.name, moment(fault.from));
+        canvas.group("", &tooltip, |canvas| {
             let bottom = canvas.frame.bottom;
             canvas.bar((from, to), (top, bottom), fault.color.into(), 0.15);
             let (text, x, side) = if room > 60 {
@@ -260,13 +260,13 @@ fn times(canvas: &mut Canvas, layout: &Layout) {
     let y = canvas.frame.bottom;
     let (mut free_from, mut last) = (0, String::new());
     for (x, time) in layout.x.iter().copied().zip(&layout.times) {
-        let told = moment(*time);
+        let label = moment(*time);
         // The font is smaller than the one used in the lanes.
-        let half = text::width(&told) * 23 / 50;
-        if x - half >= free_from && x + half <= layout.width() && told != last {
+        let half = text::width(&label) * 23 / 50;
+        if x - half >= free_from && x + half <= layout.width() && label != last {
             canvas.line((x, y - 2), (x, y + 3), Color::Muted);
-            canvas.label(&told, (x, y + 10), Font::SMALL, Side::Center);
-            (free_from, last) = (x + half + 10, told);
+            canvas.label(&label, (x, y + 10), Font::SMALL, Side::Center);
+            (free_from, last) = (x + half + 10, label);
         }
     }
 }

@@ -10,9 +10,9 @@ use crate::explain::{Explanation, LongestOrder, Shown};
 const GAP: i32 = 12;
 /// Width of a numbered linearization point.
 const POINT: i32 = 24;
-const BAR_MIN: i32 = 30;
+const MIN_BAR_WIDTH: i32 = 30;
 /// Labels are clipped to a third of the diagram's width, but not below this width.
-const LABEL_MIN: i32 = 120;
+const MIN_LABEL_WIDTH: i32 = 120;
 
 pub(super) struct Layout {
     pub left: i32,
@@ -36,7 +36,7 @@ pub(super) struct Point {
 }
 
 impl Layout {
-    pub fn of(explanation: &Explanation, left: i32, width: i32) -> Self {
+    pub fn new(explanation: &Explanation, left: i32, width: i32) -> Self {
         let operations = &explanation.operations;
         let count = operations
             .iter()
@@ -51,7 +51,7 @@ impl Layout {
                 times[at] = to;
             }
         }
-        let label = (width / 3).max(LABEL_MIN);
+        let label = (width / 3).max(MIN_LABEL_WIDTH);
         let order = explanation.place.as_ref().map(in_order).unwrap_or_default();
         let after = gaps_of(&order, explanation);
         let mut points_in = vec![0i32; count];
@@ -67,7 +67,7 @@ impl Layout {
             for one in operations.iter().filter(|one| one.invoked_at < at) {
                 let begin = x[one.invoked_at];
                 if one.completed_at == Some(at) {
-                    x[at] = x[at].max(begin + BAR_MIN);
+                    x[at] = x[at].max(begin + MIN_BAR_WIDTH);
                 }
                 if next_in_lane(one, operations) == Some(at) {
                     x[at] = x[at].max(begin + text::width(&one.label).min(label) + GAP);
@@ -88,7 +88,7 @@ impl Layout {
             times,
             points: Vec::new(),
         };
-        layout.put(&order, &after);
+        layout.place_points(&order, &after);
         layout
     }
 
@@ -119,7 +119,7 @@ impl Layout {
     }
 
     /// Spaces the linearization points evenly within each gap between events.
-    fn put(&mut self, order: &[(usize, Option<usize>)], after: &[usize]) {
+    fn place_points(&mut self, order: &[(usize, Option<usize>)], after: &[usize]) {
         for (position, ((operation, number), gap)) in order.iter().zip(after).enumerate() {
             let in_gap =
                 |after: &[usize]| after.iter().filter(|other| *other == gap).count() as i32;

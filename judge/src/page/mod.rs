@@ -5,6 +5,7 @@
 //! surrounding text. Each diagram is drawn for a wide and for a narrow screen, and CSS selects one. There are no
 //! scripts: CSS also shows details on hover and on keyboard focus.
 
+mod captions;
 mod cycle;
 #[doc(hidden)]
 pub mod draw;
@@ -15,9 +16,8 @@ mod layout;
 mod sheet;
 mod style;
 mod text;
-mod words;
 
-pub use words::evidence;
+pub use captions::evidence;
 
 use crate::explain::Explanation;
 use crate::page::draw::Picture;
@@ -91,8 +91,9 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
 }
 
 fn unexplained(verdict: &Verdict) -> &str {
-    let told = verdict.details.get("unexplained");
-    told.and_then(|text| text.as_str())
+    let detail = verdict.details.get("unexplained");
+    detail
+        .and_then(|text| text.as_str())
         .unwrap_or("no explanation was generated")
 }
 
@@ -101,16 +102,16 @@ pub fn section(explanation: &Explanation) -> Markup {
     html! {
         div.explanation {
             @for anomaly in &explanation.anomalies {
-                (figure(&words::anomaly_title(anomaly), |title, width| cycle::draw(anomaly, title, width)))
-                p.note.unconfirmed[!anomaly.witness.confirmed] { (words::witness(&anomaly.witness)) }
+                (figure(&captions::anomaly_title(anomaly), |title, width| cycle::draw(anomaly, title, width)))
+                p.note.unconfirmed[!anomaly.witness.confirmed] { (captions::witness(&anomaly.witness)) }
             }
-            @if !explanation.anomalies.is_empty() { (words::dependencies(explanation)) }
+            @if !explanation.anomalies.is_empty() { (captions::dependencies(explanation)) }
             @if !explanation.operations.is_empty() {
-                (figure(&words::lanes_title(explanation), |title, width| lanes::draw(explanation, title, width)))
+                (figure(&captions::lanes_title(explanation), |title, width| lanes::draw(explanation, title, width)))
             }
-            @if let Some(place) = &explanation.place { (words::order(explanation, place)) }
+            @if let Some(place) = &explanation.place { (captions::order(explanation, place)) }
             ul.evidence {
-                @for line in words::evidence(explanation) { li { (line) } }
+                @for line in captions::evidence(explanation) { li { (line) } }
             }
             @if !explanation.history.is_empty() {
                 details {
@@ -121,7 +122,7 @@ pub fn section(explanation: &Explanation) -> Markup {
             }
             details {
                 summary { "How to read the diagram" }
-                (words::how_to_read(explanation))
+                (captions::how_to_read(explanation))
             }
         }
     }

@@ -16,7 +16,7 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    pub(super) fn of(
+    pub(super) fn new(
         history: &History,
         model: &str,
         checkers: &[Box<dyn Checker>],
@@ -100,15 +100,15 @@ impl Judgement {
         // Cargo marks its target directory with this file.
         let target = program
             .ancestors()
-            .find(|folder| folder.join("CACHEDIR.TAG").exists());
-        let usual = target.unwrap_or("target".as_ref()).join("shakedown");
-        let folder = env::var_os("SHAKEDOWN_PAGES").map_or(usual, PathBuf::from);
+            .find(|dir| dir.join("CACHEDIR.TAG").exists());
+        let default_dir = target.unwrap_or("target".as_ref()).join("shakedown");
+        let dir = env::var_os("SHAKEDOWN_PAGES").map_or(default_dir, PathBuf::from);
         // The test harness names each thread after its test.
         let thread = std::thread::current();
         let test = thread.name().unwrap_or("history");
         let path =
-            folder.join(test.replace(|c: char| !c.is_alphanumeric() && c != '_', "-") + ".html");
-        match fs::create_dir_all(&folder).and_then(|()| fs::write(&path, self.page(test))) {
+            dir.join(test.replace(|c: char| !c.is_alphanumeric() && c != '_', "-") + ".html");
+        match fs::create_dir_all(&dir).and_then(|()| fs::write(&path, self.page(test))) {
             Ok(()) => format!("diagram: {}", path.display()),
             Err(error) => format!("cannot write the diagram to {}: {error}", path.display()),
         }

@@ -125,7 +125,7 @@ impl Recorder<Op, Ret> {
     /// Checks the recorded history against the named model.
     pub fn check_model(self, model: &str) -> Result<Judgement, UnknownModel> {
         let budget = self.budget;
-        Ok(Judgement::of(
+        Ok(Judgement::new(
             &self.into_history(),
             model,
             &checkers_for(model)?,

@@ -35,12 +35,12 @@ pub trait Specification: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 }
 
 /// Adapts a [`Specification`] to a [`Model`] of [`Op::Call`] operations.
-struct Specified<S: Specification> {
+struct SpecificationModel<S: Specification> {
     state: S,
     calls: Arc<[Call<S::Input, S::Output>]>,
 }
 
-impl<S: Specification> Clone for Specified<S> {
+impl<S: Specification> Clone for SpecificationModel<S> {
     fn clone(&self) -> Self {
         Self {
             state: self.state.clone(),
@@ -49,27 +49,27 @@ impl<S: Specification> Clone for Specified<S> {
     }
 }
 
-impl<S: Specification> PartialEq for Specified<S> {
+impl<S: Specification> PartialEq for SpecificationModel<S> {
     fn eq(&self, other: &Self) -> bool {
         self.state == other.state
     }
 }
 
-impl<S: Specification> Eq for Specified<S> {}
+impl<S: Specification> Eq for SpecificationModel<S> {}
 
-impl<S: Specification> Hash for Specified<S> {
+impl<S: Specification> Hash for SpecificationModel<S> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.state.hash(hasher);
     }
 }
 
-impl<S: Specification> Debug for Specified<S> {
+impl<S: Specification> Debug for SpecificationModel<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.state.fmt(f)
     }
 }
 
-impl<S: Specification> Model for Specified<S> {
+impl<S: Specification> Model for SpecificationModel<S> {
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         let Op::Call { id, is_read, .. } = op else {
             return None;
@@ -117,7 +117,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
         initial: S,
     ) -> Judgement {
         let budget = self.budget;
-        let model = Specified {
+        let model = SpecificationModel {
             state: initial,
             calls: self.into_calls().into(),
         };
@@ -138,7 +138,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
         if verdict.valid != Validity::Invalid {
             return Judgement::unexplained(NAME, events, verdict);
         }
-        let mut told = history(
+        let mut described = history(
             &model.calls,
             |id, input| op(id, input, format!("{input:?}").into()),
             |output| Ret::Value(Value::Text(format!("{output:?}").into())),
@@ -147,16 +147,17 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             .details
             .get("key")
             .and_then(|key| serde_json::from_value::<Key>(key.clone()).ok());
-        told.events
+        described
+            .events
             .retain(|event| key.is_none() || event.op.key() == key.as_ref());
         let deadline = budget
             .deadline(Instant::now())
             .min(Instant::now() + explain::TIME);
-        end_at_violation(&mut told, &model, deadline, budget.memory);
+        truncate_at_violation(&mut described, &model, deadline, budget.memory);
         let (settled, model) =
-            settled(&told, &model, limits(deadline, budget.memory)).unwrap_or((0, model));
-        told.events.drain(..2 * settled);
-        let mut judgement = Judgement::of(&told, NAME, &[Box::new(checker(&model))], budget);
+            settled(&described, &model, limits(deadline, budget.memory)).unwrap_or((0, model));
+        described.events.drain(..2 * settled);
+        let mut judgement = Judgement::new(&described, NAME, &[Box::new(checker(&model))], budget);
         if judgement.validity() != Validity::Invalid {
             return Judgement::unexplained(NAME, events, verdict);
         }
@@ -186,7 +187,7 @@ fn checker<M: Model>(initial: &M) -> Linearizable<M> {
 }
 
 /// Truncates the history to its shortest invalid prefix, as far as the deadline allows.
-fn end_at_violation<M: Model + 'static>(
+fn truncate_at_violation<M: Model + 'static>(
     history: &mut History,
     model: &M,
     deadline: Instant,
@@ -195,12 +196,12 @@ fn end_at_violation<M: Model + 'static>(
     let (mut good, mut bad) = (0, history.events.len());
     while good + 1 < bad && Instant::now() < deadline {
         let middle = good.midpoint(bad);
-        let beginning = History {
+        let prefix = History {
             events: history.events[..middle].to_vec(),
             ..History::default()
         };
         let time = deadline.saturating_duration_since(Instant::now()) / 2;
-        match checker(model).decide(&beginning, Budget { time, memory }) {
+        match checker(model).decide(&prefix, Budget { time, memory }) {
             Validity::Invalid => bad = middle,
             _ => good = middle,
         }
@@ -233,13 +234,13 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
                 phase: Phase::Ok(Ret::Done),
                 ..next.invocation.clone()
             };
-            let question = Operation {
+            let probe = Operation {
                 completion: Some(&answer),
                 completed_at: Some(next.invoked_at + 1),
                 ..next
             };
-            let asked = [&operations[..count], &[question]].concat();
-            let (mut places, are_all) = checker(model).places(&asked, &question, 2, limits);
+            let with_probe = [&operations[..count], &[probe]].concat();
+            let (mut places, are_all) = checker(model).places(&with_probe, &probe, 2, limits);
             Some((count, places.pop().filter(|_| are_all)?.state))
         })
 }

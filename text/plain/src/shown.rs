@@ -13,23 +13,23 @@ pub fn word(text: &str) -> Cow<'_, str> {
 }
 
 /// Abbreviates text longer than `max_chars` to its start, its end, and the number of characters omitted.
-pub fn short(text: &str, most: usize) -> Cow<'_, str> {
+pub fn short(text: &str, max_chars: usize) -> Cow<'_, str> {
     // Fast path: a string never has more characters than bytes.
-    let length = if text.len() <= most {
+    let length = if text.len() <= max_chars {
         return Cow::Borrowed(text);
     } else {
         text.chars().count()
     };
-    if length <= most {
+    if length <= max_chars {
         return Cow::Borrowed(text);
     }
-    let (begin, end) = (most / 2, most / 4);
-    let place = |at: usize| text.char_indices().nth(at).map_or(text.len(), |(at, _)| at);
+    let (begin, end) = (max_chars / 2, max_chars / 4);
+    let byte_offset = |at: usize| text.char_indices().nth(at).map_or(text.len(), |(at, _)| at);
     Cow::Owned(format!(
         "{}[... {} more characters ...]{}",
-        &text[..place(begin)],
+        &text[..byte_offset(begin)],
         length - begin - end,
-        &text[place(length - end)..]
+        &text[byte_offset(length - end)..]
     ))
 }
 
@@ -164,13 +164,13 @@ mod tests {
     const NASTY: &str = "a\n::error::b\x1b[31m\u{202e}c|<d>\"&`%";
 
     #[test]
-    fn a_word_stays_in_its_line_and_draws_nothing() {
+    fn word_escapes_newlines_and_control_characters() {
         assert_eq!(word(NASTY), "a\\n::error::b\\u{1b}[31m\\u{202e}c|<d>\"&`%");
         assert!(matches!(word("größe 😀 x"), Cow::Borrowed(_)));
     }
 
     #[test]
-    fn of_a_long_text_the_beginning_and_the_end_are_shown() {
+    fn short_keeps_the_start_and_the_end_of_long_text() {
         assert!(matches!(short(&"ä".repeat(120), 120), Cow::Borrowed(_)));
         let long = format!("begin{}end", "ä".repeat(1_000_000));
         let shown = short(&long, 120);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn no_line_is_a_command() {
+    fn workflow_commands_are_neutralized() {
         assert_eq!(
             lines("ok: a::b\n  ::error::b\n\tx ##[group]y\x07\n"),
             "ok: a::b\n  \\u{3a}:error::b\n\tx #\\u{23}[group]y\\u{7}\n"

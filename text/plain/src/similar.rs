@@ -1,12 +1,12 @@
 //! "Did you mean" suggestions for misspelled names.
 
 /// Maximum length of a name to find a suggestion for.
-const LETTERS_MAX: usize = 64;
+const MAX_NAME_LEN: usize = 64;
 
 /// Returns the known name that differs from `name` only in case, punctuation or a typo.
 pub fn to<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
     let letters = letters(name);
-    if letters.is_empty() || letters.len() > LETTERS_MAX {
+    if letters.is_empty() || letters.len() > MAX_NAME_LEN {
         return None;
     }
     known
@@ -32,9 +32,9 @@ fn letters(name: &str) -> String {
 /// Returns the edit distance between two names, or `None` if they are not similar.
 fn distance(one: &str, other: &str) -> Option<usize> {
     let shorter = one.chars().count().min(other.chars().count());
-    let slips = strsim::damerau_levenshtein(one, other);
-    let begins = shorter >= 3 && (one.starts_with(other) || other.starts_with(one));
-    (slips == 0 || slips <= shorter / 3 || begins).then_some(slips)
+    let edits = strsim::damerau_levenshtein(one, other);
+    let is_prefix = shorter >= 3 && (one.starts_with(other) || other.starts_with(one));
+    (edits == 0 || edits <= shorter / 3 || is_prefix).then_some(edits)
 }
 
 #[cfg(test)]
@@ -42,7 +42,7 @@ mod tests {
     use super::{hint, to};
 
     #[test]
-    fn a_slip_is_recognized_and_another_word_is_not() {
+    fn a_typo_is_recognized_and_an_unrelated_word_is_not() {
         let known = ["process", "type", "f", "key", "value", "check_time"];
         for (name, meant) in [
             ("Process", Some("process")),

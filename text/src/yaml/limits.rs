@@ -16,7 +16,7 @@ const MAX_BYTES: usize = 16 << 20;
 const MAX_DIRECTIVES: usize = 100;
 
 /// Line and column, if known, and the problem.
-type Refusal = (Option<(usize, usize)>, String);
+type Rejection = (Option<(usize, usize)>, String);
 
 #[derive(Clone, Copy, Default)]
 struct Size {
@@ -41,7 +41,7 @@ struct Anchor {
     is_redefinition: bool,
 }
 
-pub fn check(text: &str) -> Result<(), Refusal> {
+pub fn check(text: &str) -> Result<(), Rejection> {
     if text.matches("%TAG").count() > MAX_DIRECTIVES {
         return Err((None, format!("more than {MAX_DIRECTIVES} %TAG directives")));
     }

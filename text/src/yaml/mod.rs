@@ -4,8 +4,8 @@
 
 mod events;
 mod limits;
+mod messages;
 mod walk;
-mod words;
 
 #[cfg(test)]
 mod tests;
@@ -25,7 +25,7 @@ pub struct Document<'a> {
 pub struct Error {
     origin: String,
     /// The 1-based line and column.
-    place: Option<(usize, usize)>,
+    position: Option<(usize, usize)>,
     /// A human-readable name for the enclosing section, such as `test nightly`.
     part: String,
     /// The field's path, such as `background.value`. Empty for the whole document.
@@ -38,7 +38,7 @@ impl std::error::Error for Error {}
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.origin)?;
-        if let Some((line, column)) = self.place {
+        if let Some((line, column)) = self.position {
             write!(f, ":{line}:{column}")?;
         }
         for part in [&self.part, &self.path] {
@@ -59,8 +59,8 @@ impl<'a> Document<'a> {
     /// Checks that the text is YAML, stays within the size limits, and has no duplicate keys.
     pub fn new(text: &'a str, origin: &'a str) -> Result<Self, Error> {
         let document = Self { text, origin };
-        limits::check(text).map_err(|(place, problem)| Error {
-            place,
+        limits::check(text).map_err(|(position, problem)| Error {
+            position,
             ..document.refuse(&[], problem)
         })?;
         walk::check(text).map_err(|error| document.error(&error))?;
@@ -85,10 +85,10 @@ impl<'a> Document<'a> {
                 ..*self
             }
             .error(&error);
-            let place = parts
+            let position = parts
                 .iter()
-                .find_map(|part| walk::place(self.text, &joined(part, &error.named())));
-            Error { place, ..error }
+                .find_map(|part| walk::position(self.text, &joined(part, &error.named())));
+            Error { position, ..error }
         })
     }
 
@@ -96,7 +96,9 @@ impl<'a> Document<'a> {
     pub fn refuse(&self, paths: &[&str], problem: impl fmt::Display) -> Error {
         Error {
             origin: self.origin.to_owned(),
-            place: paths.iter().find_map(|path| walk::place(self.text, path)),
+            position: paths
+                .iter()
+                .find_map(|path| walk::position(self.text, path)),
             part: String::new(),
             path: String::new(),
             problem: problem.to_string(),
@@ -104,10 +106,10 @@ impl<'a> Document<'a> {
     }
 
     fn error(&self, error: &serde_yaml::Error) -> Error {
-        let (place, path, problem) = words::of(error, self.text);
+        let (position, path, problem) = messages::describe(error, self.text);
         Error {
             origin: self.origin.to_owned(),
-            place,
+            position,
             part: String::new(),
             path,
             problem,

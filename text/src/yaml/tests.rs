@@ -26,7 +26,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn an_error_names_the_place_the_field_and_what_is_allowed() {
+fn an_error_includes_the_position_the_field_and_the_expected_value() {
     for (text, expected) in [
         (
             "nodes: 3\nfast: Yes\n",
@@ -70,7 +70,7 @@ fn an_error_names_the_place_the_field_and_what_is_allowed() {
 }
 
 #[test]
-fn slips_of_the_pen_are_called_what_they_are() {
+fn common_typos_get_specific_messages() {
     for (text, expected) in [
         (
             "inner:\n\tnodes: 3\n",
@@ -99,7 +99,7 @@ fn slips_of_the_pen_are_called_what_they_are() {
 }
 
 #[test]
-fn a_name_that_stands_twice_is_refused_wherever_it_is() {
+fn duplicate_keys_are_rejected_in_every_map() {
     for (text, expected) in [
         (
             "nodes: 3\nfast: true\nnodes: 4\n",
@@ -124,7 +124,7 @@ fn a_name_that_stands_twice_is_refused_wherever_it_is() {
 }
 
 #[test]
-fn the_place_of_a_value_is_found_by_its_path() {
+fn the_position_of_a_value_is_found_by_its_path() {
     let text = "tests:\n  - {name: a, set: {x.y: 1}}\n  - name: b\n    set:\n      x.y: 2\n";
     for (path, expected) in [
         ("tests[0].name", "s:2:12: ?"),
@@ -143,7 +143,7 @@ fn the_place_of_a_value_is_found_by_its_path() {
 }
 
 #[test]
-fn what_was_put_together_is_traced_to_its_part() {
+fn an_error_in_a_merged_value_points_to_its_source() {
     let text = "defaults: {fast: maybe, nodes: 3}\ntests:\n  - {nodes: many}\n  - {nodse: 1}\n";
     let document = Document::new(text, "s").unwrap();
     let merged = |yaml: &str| {
@@ -166,7 +166,7 @@ fn what_was_put_together_is_traced_to_its_part() {
 }
 
 #[test]
-fn what_only_looks_like_a_space_is_named() {
+fn unicode_spaces_are_identified_in_the_error() {
     for (text, expected) in [
         (
             "# a\nnodes:\u{a0} 3\n# b\nfast: true\n",

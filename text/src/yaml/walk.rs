@@ -11,13 +11,13 @@ use std::fmt;
 
 /// Fails if the text is not valid YAML or a map has a duplicate key.
 pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
-    Way(None).deserialize(serde_yaml::Deserializer::from_str(text))
+    PathVisitor(None).deserialize(serde_yaml::Deserializer::from_str(text))
 }
 
 /// Returns the line and column of the value at a path such as `tests[2].settings.sync`. Keys may contain dots.
-pub fn place(text: &str, path: &str) -> Option<(usize, usize)> {
+pub fn position(text: &str, path: &str) -> Option<(usize, usize)> {
     let deserializer = serde_yaml::Deserializer::from_str(text);
-    let error = Way(Some(path)).deserialize(deserializer).err()?;
+    let error = PathVisitor(Some(path)).deserialize(deserializer).err()?;
     let at = error.location()?;
     error
         .to_string()
@@ -28,9 +28,9 @@ pub fn place(text: &str, path: &str) -> Option<(usize, usize)> {
 const ARRIVED: &str = "arrived at the value that was looked for";
 
 /// A visitor that holds the remaining path to the target, or `None` in subtrees that do not contain it.
-struct Way<'a>(Option<&'a str>);
+struct PathVisitor<'a>(Option<&'a str>);
 
-impl Way<'_> {
+impl PathVisitor<'_> {
     /// Fails with [`ARRIVED`] if the current value is the target.
     fn end<E: Error>(&self) -> Result<(), E> {
         if self.0 == Some("") {
@@ -41,7 +41,7 @@ impl Way<'_> {
     }
 
     /// Returns the path that remains after descending into the child `name`.
-    fn through(&self, name: &str) -> Option<&str> {
+    fn descend(&self, name: &str) -> Option<&str> {
         let rest = self.0?.strip_prefix(name)?;
         match rest.as_bytes() {
             [] | [b'[', ..] => Some(rest),
@@ -51,7 +51,7 @@ impl Way<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Way<'_> {
+impl<'de> DeserializeSeed<'de> for PathVisitor<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -59,7 +59,7 @@ impl<'de> DeserializeSeed<'de> for Way<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Way<'_> {
+impl<'de> Visitor<'de> for PathVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -69,8 +69,8 @@ impl<'de> Visitor<'de> for Way<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         self.end()?;
         let mut seen = HashSet::new();
-        while let Some(name) = map.next_key_seed(Name(&mut seen))? {
-            map.next_value_seed(Way(self.through(&name)))?;
+        while let Some(name) = map.next_key_seed(UniqueKey(&mut seen))? {
+            map.next_value_seed(PathVisitor(self.descend(&name)))?;
         }
         Ok(())
     }
@@ -78,7 +78,9 @@ impl<'de> Visitor<'de> for Way<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
         self.end()?;
         let mut at = 0;
-        while let Some(()) = list.next_element_seed(Way(self.through(&format!("[{at}]"))))? {
+        while let Some(()) =
+            list.next_element_seed(PathVisitor(self.descend(&format!("[{at}]"))))?
+        {
             at += 1;
         }
         Ok(())
@@ -86,7 +88,7 @@ impl<'de> Visitor<'de> for Way<'_> {
 
     fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<(), A::Error> {
         let (_, value) = tagged.variant::<IgnoredAny>()?;
-        value.newtype_variant_seed(Way(None))
+        value.newtype_variant_seed(PathVisitor(None))
     }
 
     /// Accepts an empty document.
@@ -128,9 +130,9 @@ impl<'de> Visitor<'de> for Way<'_> {
 }
 
 /// Deserializes a map key and rejects duplicates.
-struct Name<'a>(&'a mut HashSet<String>);
+struct UniqueKey<'a>(&'a mut HashSet<String>);
 
-impl Name<'_> {
+impl UniqueKey<'_> {
     fn take<E: Error>(self, name: String) -> Result<String, E> {
         if self.0.insert(name.clone()) {
             Ok(name)
@@ -140,7 +142,7 @@ impl Name<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Name<'_> {
+impl<'de> DeserializeSeed<'de> for UniqueKey<'_> {
     type Value = String;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
@@ -148,7 +150,7 @@ impl<'de> DeserializeSeed<'de> for Name<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Name<'_> {
+impl<'de> Visitor<'de> for UniqueKey<'_> {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

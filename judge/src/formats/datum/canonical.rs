@@ -48,8 +48,11 @@ impl Datum<'_> {
             }
             Datum::List(items) => format!("[{}]", each(items).join(" ")),
             Datum::Set(items) => format!("#{{{}}}", sorted(each(items), " ")),
-            Datum::Map(parts) => {
-                let entries = each(parts).chunks(2).map(|entry| entry.join(" ")).collect();
+            Datum::Map(tokens) => {
+                let entries = each(tokens)
+                    .chunks(2)
+                    .map(|entry| entry.join(" "))
+                    .collect();
                 format!("{{{}}}", sorted(entries, ", "))
             }
         }

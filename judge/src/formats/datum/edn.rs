@@ -1,26 +1,26 @@
 //! The EDN parser.
 
-use super::{DEPTH_MAX, Part, Scanner, Span, Wrong};
+use super::{MAX_DEPTH, Scanner, Span, SyntaxError, Token};
 use crate::history::data::canonical_number;
 
 impl Scanner<'_, '_> {
-    pub fn edn(mut self) -> Result<usize, Wrong> {
+    pub fn edn(mut self) -> Result<usize, SyntaxError> {
         if self.significant(0)?.is_some() {
             self.datum(0)?;
         }
         Ok(self.at)
     }
 
-    fn wrong<T>(&self, offset: usize, problem: impl Into<String>) -> Result<T, Wrong> {
-        Err(Wrong {
+    fn error<T>(&self, offset: usize, problem: impl Into<String>) -> Result<T, SyntaxError> {
+        Err(SyntaxError {
             offset,
             problem: problem.into(),
             is_cut: false,
         })
     }
 
-    fn cut(&self) -> Wrong {
-        Wrong {
+    fn cut(&self) -> SyntaxError {
+        SyntaxError {
             offset: self.at,
             problem: "the input ends in the middle of an event".to_owned(),
             is_cut: true,
@@ -28,7 +28,7 @@ impl Scanner<'_, '_> {
     }
 
     /// Skips whitespace, comments and values discarded by `#_`, and returns the next byte.
-    fn significant(&mut self, depth: usize) -> Result<Option<u8>, Wrong> {
+    fn significant(&mut self, depth: usize) -> Result<Option<u8>, SyntaxError> {
         loop {
             match self.rest() {
                 [b';', rest @ ..] => {
@@ -37,9 +37,9 @@ impl Scanner<'_, '_> {
                 }
                 [b'#', b'_', ..] => {
                     self.at += 2;
-                    let kept = self.tape.parts.len();
+                    let kept = self.tape.tokens.len();
                     self.datum(depth + 1)?;
-                    self.tape.parts.truncate(kept);
+                    self.tape.tokens.truncate(kept);
                 }
                 [byte, ..] if *byte == b',' || byte.is_ascii_whitespace() => self.at += 1,
                 rest => return Ok(rest.first().copied()),
@@ -47,23 +47,23 @@ impl Scanner<'_, '_> {
         }
     }
 
-    fn datum(&mut self, depth: usize) -> Result<(), Wrong> {
-        if depth > DEPTH_MAX {
-            return self.wrong(self.at, format!("nested deeper than {DEPTH_MAX}"));
+    fn datum(&mut self, depth: usize) -> Result<(), SyntaxError> {
+        if depth > MAX_DEPTH {
+            return self.error(self.at, format!("nested deeper than {MAX_DEPTH}"));
         }
         self.significant(depth)?.ok_or_else(|| self.cut())?;
         let start = self.at;
         match self.rest() {
-            [b'[', ..] => self.holding(1, b']', Part::List, depth),
-            [b'(', ..] => self.holding(1, b')', Part::List, depth),
-            [b'{', ..] => self.holding(1, b'}', Part::Map, depth),
-            [b'#', b'{', ..] => self.holding(2, b'}', Part::Set, depth),
+            [b'[', ..] => self.collection(1, b']', Token::List, depth),
+            [b'(', ..] => self.collection(1, b')', Token::List, depth),
+            [b'{', ..] => self.collection(1, b'}', Token::Map, depth),
+            [b'#', b'{', ..] => self.collection(2, b'}', Token::Set, depth),
             [b'"', ..] => {
                 self.at += 1;
                 match self.quoted() {
-                    Some(text) => self.add(Part::Text(text)),
+                    Some(text) => self.add(Token::Text(text)),
                     None if self.at == self.text.len() => return Err(self.cut()),
-                    None => return self.wrong(self.at, "invalid escape sequence in a string"),
+                    None => return self.error(self.at, "invalid escape sequence in a string"),
                 }
                 Ok(())
             }
@@ -72,7 +72,7 @@ impl Scanner<'_, '_> {
             [b'#', b'#', ..] => {
                 self.at += 2;
                 let word = self.word();
-                self.add(Part::Word(word));
+                self.add(Token::Word(word));
                 Ok(())
             }
             // Ignore the tag and parse the tagged value.
@@ -80,13 +80,13 @@ impl Scanner<'_, '_> {
                 self.at += 1;
                 self.word();
                 if self.at == start + 1 {
-                    self.wrong(start, "expected a tag after #")
+                    self.error(start, "expected a tag after #")
                 } else {
                     self.datum(depth + 1)
                 }
             }
             [end @ (b']' | b')' | b'}'), ..] => {
-                self.wrong(start, format!("unmatched {}", char::from(*end)))
+                self.error(start, format!("unmatched {}", char::from(*end)))
             }
             _ => {
                 let word = self.word();
@@ -98,13 +98,13 @@ impl Scanner<'_, '_> {
     }
 
     /// Parses a list, set or map whose opening delimiter is `opening` bytes long.
-    fn holding(
+    fn collection(
         &mut self,
         opening: usize,
         close: u8,
-        kind: fn(u32) -> Part,
+        kind: fn(u32) -> Token,
         depth: usize,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), SyntaxError> {
         self.at += opening;
         let opened = self.open();
         let mut count = 0;
@@ -113,15 +113,15 @@ impl Scanner<'_, '_> {
                 byte if byte == close => break,
                 other @ (b']' | b')' | b'}') => {
                     let (other, close) = (char::from(other), char::from(close));
-                    return self.wrong(self.at, format!("unexpected {other}; expected {close}"));
+                    return self.error(self.at, format!("unexpected {other}; expected {close}"));
                 }
                 _ => self.datum(depth + 1)?,
             }
             count += 1;
         }
         self.close(opened, kind);
-        if count % 2 == 1 && matches!(self.tape.parts[opened], Part::Map(_)) {
-            return self.wrong(self.at, "the last key of the map has no value");
+        if count % 2 == 1 && matches!(self.tape.tokens[opened], Token::Map(_)) {
+            return self.error(self.at, "the last key of the map has no value");
         }
         self.at += 1;
         Ok(())
@@ -139,19 +139,19 @@ impl Scanner<'_, '_> {
         self.span(start)
     }
 
-    fn atom(&self, start: usize, word: Span) -> Part {
+    fn atom(&self, start: usize, word: Span) -> Token {
         let text = &self.text[start..self.at];
         if text == "nil" {
-            return Part::Nil;
+            return Token::Nil;
         }
         if !matches!(text.as_bytes(), [b'0'..=b'9' | b'-' | b'+', ..]) {
-            return Part::Word(word);
+            return Token::Word(word);
         }
         // `12N`, `12M` and `12.0` all equal 12.
         let number = text
             .parse()
             .ok()
             .or_else(|| canonical_number(text)?.parse().ok());
-        number.map_or(Part::Word(word), Part::Int)
+        number.map_or(Token::Word(word), Token::Int)
     }
 }

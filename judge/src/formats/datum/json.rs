@@ -1,19 +1,19 @@
 //! A fast JSON parser. Invalid input is parsed again by `serde_json`, which is several times slower, for its error
 //! message.
 
-use super::{DEPTH_MAX, Part, Scanner, Wrong};
+use super::{MAX_DEPTH, Scanner, SyntaxError, Token};
 use serde_json::{Number, Value};
 
 /// Integers below this magnitude are represented exactly by an `f64`.
-const EXACT: f64 = (1u64 << 53) as f64;
+const MAX_EXACT_F64: f64 = (1u64 << 53) as f64;
 
 impl Scanner<'_, '_> {
-    pub fn json(mut self) -> Result<usize, Wrong> {
+    pub fn json(mut self) -> Result<usize, SyntaxError> {
         let scanned = self.value(0);
         if scanned.is_some() && self.peek().is_none() {
             Ok(self.at)
         } else {
-            Err(wrong(self.text))
+            Err(syntax_error(self.text))
         }
     }
 
@@ -44,11 +44,11 @@ impl Scanner<'_, '_> {
 
     /// Parses a value other than an array or object.
     #[inline]
-    fn scalar(&mut self) -> Option<Part> {
+    fn scalar(&mut self) -> Option<Token> {
         match self.peek()? {
             b'"' => {
                 self.at += 1;
-                Some(Part::Text(self.quoted()?))
+                Some(Token::Text(self.quoted()?))
             }
             b'-' | b'0'..=b'9' => self.number(),
             _ => self.literal(),
@@ -56,11 +56,11 @@ impl Scanner<'_, '_> {
     }
 
     fn items(&mut self, open: u8, depth: usize) -> Option<()> {
-        let (close, kind): (u8, fn(u32) -> Part) = match open {
-            b'[' => (b']', Part::List),
-            _ => (b'}', Part::Map),
+        let (close, kind): (u8, fn(u32) -> Token) = match open {
+            b'[' => (b']', Token::List),
+            _ => (b'}', Token::Map),
         };
-        if depth == DEPTH_MAX {
+        if depth == MAX_DEPTH {
             return None;
         }
         let opened = self.open();
@@ -112,14 +112,14 @@ impl Scanner<'_, '_> {
             _ => None,
         };
         self.add(match number {
-            Some(number) if number.to_string() == text => Part::Int(number),
-            _ => Part::Text(name),
+            Some(number) if number.to_string() == text => Token::Int(number),
+            _ => Token::Text(name),
         });
         (self.take()? == b':').then_some(())
     }
 
     #[inline]
-    fn number(&mut self) -> Option<Part> {
+    fn number(&mut self) -> Option<Token> {
         let bytes = self.text.as_bytes();
         let is_negative = bytes[self.at] == b'-';
         let first = self.at + usize::from(is_negative);
@@ -131,37 +131,39 @@ impl Scanner<'_, '_> {
                 .wrapping_add(i64::from(digit - b'0'));
             at += 1;
         }
-        let goes_on = matches!(bytes.get(at), Some(b'.' | b'e' | b'E'));
+        let has_fraction_or_exponent = matches!(bytes.get(at), Some(b'.' | b'e' | b'E'));
         // Up to 18 digits cannot overflow.
         let fits = (1..19).contains(&(at - first)) && (at - first == 1 || bytes[first] != b'0');
-        if goes_on || !fits {
-            return self.unusual_number();
+        if has_fraction_or_exponent || !fits {
+            return self.number_slow();
         }
         self.at = at;
-        Some(Part::Int(if is_negative { -number } else { number }))
+        Some(Token::Int(if is_negative { -number } else { number }))
     }
 
     /// The slow path for numbers such as `7.0`, fractions, and integers beyond 64 bits.
     #[cold]
-    fn unusual_number(&mut self) -> Option<Part> {
+    fn number_slow(&mut self) -> Option<Token> {
         let start = self.at;
         let is_part = |byte: &&u8| byte.is_ascii_digit() || b".eE+-".contains(byte);
         self.at += self.rest().iter().take_while(is_part).count();
         let text = &self.text[start..self.at];
         let number: Number = serde_json::from_str(text).ok()?;
         if let Some(number) = number.as_i64() {
-            return Some(Part::Int(number));
+            return Some(Token::Int(number));
         }
         let number = number.as_f64()?;
-        Some(match number.fract() == 0.0 && number.abs() < EXACT {
-            true => Part::Int(number as i64),
-            false if text.contains(['.', 'e', 'E']) => Part::Other(self.span(start)),
-            false => Part::Word(self.span(start)),
+        Some(if number.fract() == 0.0 && number.abs() < MAX_EXACT_F64 {
+            Token::Int(number as i64)
+        } else if text.contains(['.', 'e', 'E']) {
+            Token::Other(self.span(start))
+        } else {
+            Token::Word(self.span(start))
         })
     }
 
     #[inline]
-    fn literal(&mut self) -> Option<Part> {
+    fn literal(&mut self) -> Option<Token> {
         let start = self.at;
         let literal = match self.rest()[0] {
             b'n' => "null",
@@ -173,17 +175,17 @@ impl Scanner<'_, '_> {
         }
         self.at += literal.len();
         Some(match literal {
-            "null" => Part::Nil,
-            _ => Part::Other(self.span(start)),
+            "null" => Token::Nil,
+            _ => Token::Other(self.span(start)),
         })
     }
 }
 
-fn wrong(text: &str) -> Wrong {
+fn syntax_error(text: &str) -> SyntaxError {
     let Err(error) = serde_json::from_str::<Value>(text) else {
-        return Wrong {
+        return SyntaxError {
             offset: 0,
-            problem: format!("nested deeper than {DEPTH_MAX}"),
+            problem: format!("nested deeper than {MAX_DEPTH}"),
             is_cut: false,
         };
     };
@@ -192,17 +194,17 @@ fn wrong(text: &str) -> Wrong {
     // Column 0 refers to the end of the previous line.
     let offset = (before + error.column()).saturating_sub(1);
     // Strip the position, which the caller's error already includes.
-    let said = error.to_string();
-    let said = said.split(" at line ").next().unwrap_or_default();
+    let message = error.to_string();
+    let message = message.split(" at line ").next().unwrap_or_default();
     let rest = text.get(offset..).unwrap_or_default();
     let ends = |sign: char| sign.is_ascii_whitespace() || ",}]".contains(sign);
     let word = rest.split(ends).next().unwrap_or_default();
-    let problem = if said == "expected value" && (1..=20).contains(&word.len()) {
+    let problem = if message == "expected value" && (1..=20).contains(&word.len()) {
         format!("invalid JSON: expected a value, found {word}")
     } else {
-        format!("invalid JSON: {said}")
+        format!("invalid JSON: {message}")
     };
-    Wrong {
+    SyntaxError {
         offset,
         problem,
         is_cut: error.is_eof(),

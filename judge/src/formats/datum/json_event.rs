@@ -11,8 +11,8 @@ impl Tape {
         let mut rest = text.as_bytes().strip_prefix(b"{")?;
         let mut on_tape = None;
         loop {
-            let (field, behind) = name(rest.strip_prefix(b" ").unwrap_or(rest))?;
-            rest = behind.strip_prefix(b" ").unwrap_or(behind);
+            let (field, after) = name(rest.strip_prefix(b" ").unwrap_or(rest))?;
+            rest = after.strip_prefix(b" ").unwrap_or(after);
             let at = text.len() - rest.len();
             let (value, length) = match scalar(&text[at..]) {
                 Some(found) => found,
@@ -27,7 +27,7 @@ impl Tape {
                 return None;
             }
             match &rest[length..] {
-                [b',', behind @ ..] => rest = behind,
+                [b',', after @ ..] => rest = after,
                 b"}" => break,
                 _ => return None,
             }
@@ -45,8 +45,8 @@ fn name(text: &[u8]) -> Option<(usize, &[u8])> {
     /// Matches a name that is known at compile time, which takes only a few instructions.
     #[inline]
     fn named<const FIELD: usize>(text: &[u8]) -> Option<(usize, &[u8])> {
-        let behind = text.strip_prefix(FIELDS[FIELD].as_bytes())?;
-        Some((FIELD, behind.strip_prefix(b"\":")?))
+        let after = text.strip_prefix(FIELDS[FIELD].as_bytes())?;
+        Some((FIELD, after.strip_prefix(b"\":")?))
     }
     let text = text.strip_prefix(b"\"")?;
     match text.first()? {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shortcut_gives_what_the_whole_scan_gives_or_nothing() {
+    fn the_fast_path_agrees_with_the_full_parser_or_declines() {
         let usual = [
             "0",
             "17",

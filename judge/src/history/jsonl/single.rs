@@ -24,7 +24,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn an_operation_is_asked_for_as_a_history_writes_it() {
+    fn a_request_is_encoded_like_a_history_event() {
         let cas = Op::Cas {
             key: 7.into(),
             from: 1.into(),

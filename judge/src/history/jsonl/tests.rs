@@ -77,7 +77,7 @@ fn write(history: &History) -> String {
 }
 
 #[test]
-fn what_is_written_is_read_back_the_same() {
+fn a_history_round_trips() {
     let history = every_kind();
     assert_eq!(read(&write(&history)).unwrap(), history);
 }
@@ -105,7 +105,7 @@ fn the_lines_are_those_of_the_documented_format() {
 }
 
 #[test]
-fn a_file_cut_anywhere_is_read_up_to_the_cut() {
+fn a_truncated_file_is_read_up_to_the_truncation() {
     let history = every_kind();
     let text = write(&history);
     for cut in 0..text.len() {
@@ -123,7 +123,7 @@ fn a_file_cut_anywhere_is_read_up_to_the_cut() {
 }
 
 #[test]
-fn what_other_tools_leave_out_is_forgiven() {
+fn fields_that_other_tools_omit_are_optional() {
     let history = read(
         r#"
         {"process":0,"type":"invoke","f":"write","value":1,"extra":{"x":[1]}}
@@ -143,7 +143,7 @@ fn what_other_tools_leave_out_is_forgiven() {
 }
 
 #[test]
-fn errors_name_the_place_and_what_was_expected() {
+fn errors_include_the_position_and_the_expected_value() {
     let invoke = r#"{"index":0,"process":3,"type":"invoke","f":"write","key":7,"value":1}"#;
     for (line, expected) in [
         (
@@ -230,7 +230,7 @@ fn a_process_whose_operation_ended_unknown_never_invokes_again() {
 }
 
 #[test]
-fn a_failed_write_loses_and_doubles_nothing() {
+fn a_failed_write_neither_loses_nor_duplicates_events() {
     /// A writer that accepts `room` bytes and then fails once.
     struct Full {
         taken: Vec<u8>,
@@ -379,7 +379,7 @@ fn each() -> Vec<(Op, Ret)> {
 }
 
 #[test]
-fn every_operation_comes_back_as_it_was_written() {
+fn every_operation_round_trips() {
     for (op, ret) in each() {
         assert!(op.returns(&ret), "{op:?} {ret:?}");
         let header = Header {
@@ -439,7 +439,7 @@ fn a_compressed_history_is_read_like_any_other() {
 }
 
 #[test]
-fn a_compressed_history_that_was_cut_keeps_its_whole_frames() {
+fn a_truncated_compressed_history_keeps_its_complete_frames() {
     let line = |index: usize| {
         format!(
             "{{\"index\":{index},\"process\":{index},\"type\":\"invoke\",\"f\":\"write\",\"key\":\"some key {index}\",\"value\":{index}}}\n"
@@ -462,7 +462,7 @@ fn a_compressed_history_that_was_cut_keeps_its_whole_frames() {
 }
 
 #[test]
-fn a_line_without_end_does_not_fill_the_memory() {
+fn an_endless_line_does_not_exhaust_memory() {
     use std::io::{BufReader, Read};
     let endless = BufReader::new(std::io::repeat(b' ').take(2 * LINE_BYTES_MAX as u64));
     let error = History::from_reader(endless, "endless").unwrap_err();
@@ -474,7 +474,7 @@ fn a_line_without_end_does_not_fill_the_memory() {
 
 #[test]
 #[allow(deprecated)]
-fn records_come_one_by_one_up_to_what_is_wrong() {
+fn records_are_returned_up_to_the_first_error() {
     let history = every_kind();
     let text = write(&history) + "wrong\n";
     let mut reader = Reader::new(text.as_bytes(), "h");
@@ -530,7 +530,7 @@ fn events_are_read_from_an_array_or_over_several_lines_too() {
 }
 
 #[test]
-fn a_field_under_another_name_is_not_passed_over() {
+fn a_misspelled_field_is_an_error() {
     for (line, expected) in [
         (
             r#"{"process":0,"type":"invoke","f":"write","vaule":7}"#,
@@ -568,7 +568,7 @@ fn notes(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_was_not_read_is_told_once() {
+fn ignored_input_is_reported_once() {
     let text = WRITE.join("\n");
     assert!(notes(&text).is_empty());
     let noted = notes(&text.replace("\"key\"", "\"k\""));
@@ -612,7 +612,7 @@ fn time_does_not_go_back() {
 }
 
 #[test]
-fn numbers_beyond_our_own_name_things_and_are_not_calculated_with() {
+fn integers_beyond_64_bits_are_valid_as_keys_and_ids_but_not_as_numbers() {
     let id = 1u64 << 63;
     let text = format!(
         "{{\"process\":0,\"type\":\"invoke\",\"f\":\"generate\",\"key\":{id}}}
@@ -640,7 +640,7 @@ fn numbers_beyond_our_own_name_things_and_are_not_calculated_with() {
 }
 
 #[test]
-fn a_history_is_the_same_whatever_it_was_saved_as() {
+fn a_history_is_the_same_in_every_encoding() {
     let plain = write(&every_kind());
     let windows = plain.replace('\n', "\r\n\r\n");
     let marked = format!("\u{feff}{windows}");
@@ -657,7 +657,7 @@ fn a_history_is_the_same_whatever_it_was_saved_as() {
 }
 
 #[test]
-fn whole_numbers_may_be_written_with_a_point() {
+fn integers_may_have_a_decimal_point() {
     let plain = read(&WRITE.join("\n")).unwrap();
     let with_points = WRITE.join("\n").replace(":0", ":0.0").replace(":7", ":7.0");
     assert_eq!(read(&with_points).unwrap(), plain);

@@ -6,7 +6,7 @@ pub struct Axis {
     values: (f64, f64),
     pixels: (i32, i32),
     /// The scale function, such as the identity or a logarithm.
-    of: fn(f64) -> f64,
+    scale: fn(f64) -> f64,
 }
 
 impl Axis {
@@ -15,13 +15,13 @@ impl Axis {
         Self {
             values,
             pixels,
-            of: |value| value,
+            scale: |value| value,
         }
     }
 
     /// Sets the scale function, which must be increasing, such as a logarithm.
-    pub fn by(self, of: fn(f64) -> f64) -> Self {
-        Self { of, ..self }
+    pub fn by(self, scale: fn(f64) -> f64) -> Self {
+        Self { scale, ..self }
     }
 
     /// Creates a logarithmic axis that covers `values` and starts and ends at a power of ten.
@@ -35,7 +35,7 @@ impl Axis {
     }
 
     pub fn at(&self, value: f64) -> i32 {
-        let [from, to, value] = [self.values.0, self.values.1, value].map(self.of);
+        let [from, to, value] = [self.values.0, self.values.1, value].map(self.scale);
         let part = ((value - from) / (to - from)).clamp(0.0, 1.0);
         self.pixels.0 + (part * f64::from(self.pixels.1 - self.pixels.0)).round() as i32
     }
@@ -47,9 +47,9 @@ impl Axis {
 
     /// Like [`steps`](Self::steps), but the ticks are round numbers of KiB, MiB and so on.
     pub fn steps_of_bytes(&self, parts: u32) -> Vec<f64> {
-        let most = self.values.1;
-        let unit = 1024f64.powf(most.max(1.0).log(1024.0).floor());
-        let step = round_step(most / unit, parts) * unit;
+        let max_value = self.values.1;
+        let unit = 1024f64.powf(max_value.max(1.0).log(1024.0).floor());
+        let step = round_step(max_value / unit, parts) * unit;
         self.multiples(if unit > 1.0 { step } else { step.max(1.0) })
     }
 
@@ -80,10 +80,10 @@ impl Axis {
 
 /// Returns the smallest step of 1, 2 or 5 times a power of ten that divides `span` into at most `parts` intervals.
 fn round_step(span: f64, parts: u32) -> f64 {
-    let least = span / f64::from(parts);
-    let magnitude = 10f64.powf(least.log10().floor());
+    let min_step = span / f64::from(parts);
+    let magnitude = 10f64.powf(min_step.log10().floor());
     let steps = [1.0, 2.0, 5.0].map(|n| n * magnitude);
-    let enough = steps.into_iter().find(|step| *step >= least);
+    let enough = steps.into_iter().find(|step| *step >= min_step);
     enough.unwrap_or(10.0 * magnitude)
 }
 
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn steps_of_bytes_are_round_in_their_unit() {
         const MIB: f64 = 1024.0 * 1024.0;
-        let second = |most| Axis::new((0.0, most), (100, 0)).steps_of_bytes(4)[1];
+        let second = |max_value| Axis::new((0.0, max_value), (100, 0)).steps_of_bytes(4)[1];
         assert_eq!(second(180.0 * MIB), 50.0 * MIB);
         assert_eq!(second(3.1 * MIB), 1.0 * MIB);
         assert_eq!(second(900.0), 500.0);

@@ -87,7 +87,7 @@ impl Picture {
         ];
         let body = defaults
             .into_iter()
-            .fold(canvas.body, |body, said| body.replace(said, ""));
+            .fold(canvas.body, |body, attribute| body.replace(attribute, ""));
         Self {
             name: name.into(),
             title: title.into(),
@@ -105,9 +105,9 @@ impl Picture {
     /// Like [`inline`](Self::inline), for a container of the given width. The plot is enlarged by at most the factor
     /// `times`. A plot that is wider than the container scrolls instead of shrinking.
     pub fn within(&self, width: i32, times: f64) -> String {
-        let least = if self.width > width { self.width } else { 0 };
-        let most = f64::from(self.width) * times;
-        let style = format!("min-width:{least}px;max-width:{most:.0}px");
+        let min_width = if self.width > width { self.width } else { 0 };
+        let max_width = f64::from(self.width) * times;
+        let style = format!("min-width:{min_width}px;max-width:{max_width:.0}px");
         // Unlike the role `img`, the role `group` keeps the children accessible.
         self.svg(
             &format!("class=\"plot\" role=\"group\" style=\"{style}\""),
@@ -335,15 +335,15 @@ impl Canvas {
     }
 
     /// Groups shapes and gives them a tooltip. A group with both a class and a tooltip can receive keyboard focus.
-    pub fn group(&mut self, class: &str, told: &str, draw: impl FnOnce(&mut Self)) {
+    pub fn group(&mut self, class: &str, tooltip: &str, draw: impl FnOnce(&mut Self)) {
         let before = std::mem::take(&mut self.body);
         draw(self);
         let shapes = std::mem::replace(&mut self.body, before);
         let name = (!class.is_empty()).then_some(class);
-        let reached = (!class.is_empty() && !told.is_empty()).then_some(told);
+        let focusable_label = (!class.is_empty() && !tooltip.is_empty()).then_some(tooltip);
         let group = html! {
-            g class=[name] tabindex=[reached.map(|_| "0")] role=[reached.map(|_| "img")] aria-label=[reached] {
-                @if !told.is_empty() { title { (told) } }
+            g class=[name] tabindex=[focusable_label.map(|_| "0")] role=[focusable_label.map(|_| "img")] aria-label=[focusable_label] {
+                @if !tooltip.is_empty() { title { (tooltip) } }
                 (PreEscaped(shapes))
             }
         };
@@ -356,15 +356,17 @@ impl Canvas {
         line: Line,
         draw: impl FnOnce(&mut SVGBackend<'_>, &ShapeStyle) -> Result<(), E>,
     ) {
-        let (width, look) = match line {
+        let (width, line_class) = match line {
             Line::Solid(width) => (width, ""),
             Line::Dashed(width) => (width, " dashed"),
             Line::Dotted(width) => (width, " dotted"),
         };
         let style = BLACK.stroke_width(width);
-        self.shape("stroke", &format!("s-{}{look}", color.name()), |plotters| {
-            draw(plotters, &style)
-        });
+        self.shape(
+            "stroke",
+            &format!("s-{}{line_class}", color.name()),
+            |plotters| draw(plotters, &style),
+        );
     }
 
     fn filled<E: Debug>(
@@ -404,7 +406,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colours_are_those_of_the_page_and_texts_no_markup() {
+    fn colors_are_css_classes_and_text_is_escaped() {
         let picture = Picture::draw("p", "a < b & c", Frame::new(0, 100, 0), |canvas| {
             canvas.bar((1, 5), (1, 5), Color::Blue, 0.5);
             canvas.path([(1, 1), (5, 5), (9, 1)], Color::Red, Line::Dashed(2));

@@ -4,26 +4,26 @@
 //! rejected with an error that identifies it. Histories are streamed ([`Text`]), and configuration files are read whole
 //! ([`settings`]).
 
-mod packed;
-mod returns;
+mod compression;
+mod line_endings;
 mod signature;
 mod utf16;
 
 #[cfg(test)]
 mod tests;
 
-use packed::Unpacked;
-use returns::Returns;
+use compression::Decompressed;
+use line_endings::CrToLf;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use utf16::{Order, Utf16};
 
 /// Number of leading bytes that are inspected to detect the format.
-const BEGINNING: u64 = 4096;
+const HEAD_BYTES: u64 = 4096;
 
 /// Size of the file read buffer in bytes.
-const BUFFER: usize = 64 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// Maximum size of a configuration file. No real one is larger, and parsing multiplies the size in memory.
 pub const SETTINGS_MAX: u64 = 4 << 20;
@@ -39,45 +39,50 @@ pub struct Text<R: BufRead> {
 }
 
 /// The input with its already consumed first bytes prepended.
-type WithStart<R> = io::Chain<Cursor<Vec<u8>>, Unpacked<R>>;
+type WithStart<R> = io::Chain<Cursor<Vec<u8>>, Decompressed<R>>;
 
 enum Rest<R: BufRead> {
-    Utf8(Unpacked<R>),
+    Utf8(Decompressed<R>),
     Utf16(Box<Utf16<WithStart<R>>>),
-    Returns(Box<BufReader<Returns<Unpacked<R>>>>),
+    CrToLf(Box<BufReader<CrToLf<Decompressed<R>>>>),
 }
 
 impl<R: BufRead> Text<R> {
     /// Detects the compression and encoding. If the input is not text, the error identifies its type.
     pub fn new(mut input: R) -> io::Result<Self> {
         let (packed, _) = beginning(&mut input)?;
-        let mut unpacked = Unpacked::new(packed, input)?;
-        let compressed = unpacked.is_compressed();
-        let (mut head, mut cut) = beginning(&mut unpacked)?;
-        if let Some(name) = signature::of(&head) {
-            return Err(refusal(format!("{name}, not text{}", signature::ADVICE)));
+        let mut decompressed = Decompressed::new(packed, input)?;
+        let compressed = decompressed.is_compressed();
+        let (mut head, mut cut) = beginning(&mut decompressed)?;
+        if let Some(name) = signature::identify(&head) {
+            return Err(invalid_data(format!(
+                "{name}, not text{}",
+                signature::ADVICE
+            )));
         }
         let rest = match utf16::order(&head) {
-            None if returns::end_lines(&head) => {
-                returns::replace(&mut head);
-                Rest::Returns(Box::new(BufReader::new(Returns(unpacked))))
+            None if line_endings::uses_cr_endings(&head) => {
+                line_endings::replace(&mut head);
+                Rest::CrToLf(Box::new(BufReader::new(CrToLf(decompressed))))
             }
-            None => Rest::Utf8(unpacked),
-            Some(Order::Four) => {
-                return Err(refusal("UTF-32 is not supported; save it as UTF-8".into()));
+            None => Rest::Utf8(decompressed),
+            Some(Order::Utf32) => {
+                return Err(invalid_data(
+                    "UTF-32 is not supported; save it as UTF-8".into(),
+                ));
             }
             Some(order) => {
-                let whole = Cursor::new(head).chain(unpacked);
+                let whole = Cursor::new(head).chain(decompressed);
                 let mut decoded = Box::new(Utf16::new(whole, order));
                 (head, cut) = beginning(&mut decoded)?;
                 Rest::Utf16(decoded)
             }
         };
         if head.contains(&0) {
-            return Err(refusal("a binary file, not text".into()));
+            return Err(invalid_data("a binary file, not text".into()));
         }
-        if head.starts_with(&MARK) {
-            head.drain(..MARK.len());
+        if head.starts_with(&UTF8_BOM) {
+            head.drain(..UTF8_BOM.len());
         }
         Ok(Self {
             beginning: Cursor::new(head),
@@ -103,20 +108,20 @@ impl<R: BufRead> Text<R> {
 }
 
 /// The UTF-8 byte-order mark.
-const MARK: [u8; 3] = [0xef, 0xbb, 0xbf];
+const UTF8_BOM: [u8; 3] = [0xef, 0xbb, 0xbf];
 
 /// Reads the first bytes, and returns whether the input was truncated within them. Bytes before the truncation are
 /// kept.
 fn beginning(input: &mut impl BufRead) -> io::Result<(Vec<u8>, bool)> {
     let mut head = Vec::new();
-    match input.by_ref().take(BEGINNING).read_to_end(&mut head) {
+    match input.by_ref().take(HEAD_BYTES).read_to_end(&mut head) {
         Ok(_) => Ok((head, false)),
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok((head, true)),
         Err(error) => Err(error),
     }
 }
 
-fn refusal(what: String) -> io::Error {
+fn invalid_data(what: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
@@ -132,7 +137,7 @@ impl<R: BufRead> BufRead for Text<R> {
         match &mut self.rest {
             Rest::Utf8(input) => input.fill_buf(),
             Rest::Utf16(input) => input.fill_buf(),
-            Rest::Returns(input) => input.fill_buf(),
+            Rest::CrToLf(input) => input.fill_buf(),
         }
     }
 
@@ -144,7 +149,7 @@ impl<R: BufRead> BufRead for Text<R> {
         match &mut self.rest {
             Rest::Utf8(input) => input.consume(amount),
             Rest::Utf16(input) => input.consume(amount),
-            Rest::Returns(input) => input.consume(amount),
+            Rest::CrToLf(input) => input.consume(amount),
         }
     }
 }
@@ -168,7 +173,7 @@ pub fn open(path: &Path) -> io::Result<BufReader<File>> {
             "is a directory; specify a file",
         ));
     }
-    Ok(BufReader::with_capacity(BUFFER, file))
+    Ok(BufReader::with_capacity(BUFFER_BYTES, file))
 }
 
 /// Reads a whole configuration file. Errors do not include the file name.
@@ -178,7 +183,7 @@ pub fn settings(path: &Path) -> io::Result<String> {
         .take(SETTINGS_MAX + 1)
         .read_to_end(&mut text)?;
     if text.len() as u64 > SETTINGS_MAX {
-        return Err(refusal(format!(
+        return Err(invalid_data(format!(
             "the file exceeds the limit of {} MiB for configuration files",
             SETTINGS_MAX >> 20
         )));
@@ -187,7 +192,7 @@ pub fn settings(path: &Path) -> io::Result<String> {
         let (text, valid) = (error.as_bytes(), error.utf8_error().valid_up_to());
         let line = text[..valid].iter().filter(|byte| **byte == b'\n').count() + 1;
         let advice = not_utf8(text).unwrap_or_default();
-        refusal(format!("line {line}: {advice}"))
+        invalid_data(format!("line {line}: {advice}"))
     })
 }
 

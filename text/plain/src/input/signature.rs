@@ -23,11 +23,11 @@ const KNOWN: [(&[u8], &str); 12] = [
 ];
 
 /// The offset of the magic bytes in a tar archive.
-const TAR_AT: usize = 257;
+const TAR_MAGIC_OFFSET: usize = 257;
 
-pub fn of(beginning: &[u8]) -> Option<&'static str> {
+pub fn identify(beginning: &[u8]) -> Option<&'static str> {
     if beginning
-        .get(TAR_AT..)
+        .get(TAR_MAGIC_OFFSET..)
         .is_some_and(|rest| rest.starts_with(b"ustar"))
     {
         return Some("a tar archive");

@@ -1,7 +1,7 @@
 use super::*;
 use std::io::Write;
 
-const WORDS: &str = "nodes: 3 # Größe 😀\nname: x\n";
+const SAMPLE: &str = "nodes: 3 # Größe 😀\nname: x\n";
 
 fn read(bytes: &[u8]) -> Result<String, String> {
     let mut text = String::new();
@@ -26,19 +26,19 @@ fn zstd(text: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_text_is_the_same_whatever_it_was_saved_as() {
-    let marked = format!("\u{feff}{WORDS}");
-    let mut parts = gzip(&WORDS.as_bytes()[..7]);
-    parts.extend(gzip(&WORDS.as_bytes()[7..]));
+fn text_is_the_same_in_every_encoding_and_compression() {
+    let marked = format!("\u{feff}{SAMPLE}");
+    let mut parts = gzip(&SAMPLE.as_bytes()[..7]);
+    parts.extend(gzip(&SAMPLE.as_bytes()[7..]));
     let skipped = [
         &[0x51, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 9, 9],
-        &zstd(WORDS.as_bytes())[..],
+        &zstd(SAMPLE.as_bytes())[..],
     ];
     for (how, bytes) in [
-        ("plain", WORDS.as_bytes().to_vec()),
+        ("plain", SAMPLE.as_bytes().to_vec()),
         (
             "lines that end in returns",
-            WORDS.replace('\n', "\r").into_bytes(),
+            SAMPLE.replace('\n', "\r").into_bytes(),
         ),
         ("with a mark", marked.as_bytes().to_vec()),
         (
@@ -46,21 +46,21 @@ fn a_text_is_the_same_whatever_it_was_saved_as() {
             utf16(&marked, u16::to_le_bytes),
         ),
         ("UTF-16 with a mark, big", utf16(&marked, u16::to_be_bytes)),
-        ("UTF-16, little", utf16(WORDS, u16::to_le_bytes)),
-        ("UTF-16, big", utf16(WORDS, u16::to_be_bytes)),
-        ("gzip", gzip(WORDS.as_bytes())),
+        ("UTF-16, little", utf16(SAMPLE, u16::to_le_bytes)),
+        ("UTF-16, big", utf16(SAMPLE, u16::to_be_bytes)),
+        ("gzip", gzip(SAMPLE.as_bytes())),
         ("gzip in parts", parts),
-        ("zstd", zstd(WORDS.as_bytes())),
+        ("zstd", zstd(SAMPLE.as_bytes())),
         ("zstd after a frame to skip", skipped.concat()),
         ("zstd of UTF-16", zstd(&utf16(&marked, u16::to_le_bytes))),
         ("gzip with a mark", gzip(marked.as_bytes())),
     ] {
-        assert_eq!(read(&bytes).as_deref(), Ok(WORDS), "{how}");
+        assert_eq!(read(&bytes).as_deref(), Ok(SAMPLE), "{how}");
     }
 }
 
 #[test]
-fn a_long_text_comes_whole_in_every_form() {
+fn long_text_is_read_completely_in_every_form() {
     let text: String = (0..40_000).map(|n| format!("{n} é\n")).collect();
     for bytes in [
         text.as_bytes().to_vec(),
@@ -74,19 +74,19 @@ fn a_long_text_comes_whole_in_every_form() {
 }
 
 #[test]
-fn a_compressed_text_that_was_cut_gives_its_beginning_and_then_says_so() {
+fn truncated_compressed_text_yields_its_prefix_and_then_an_error() {
     let text: String = (0..9_000).map(|n| format!("{n}\n")).collect();
     let mut halves = zstd(text.as_bytes());
     halves.extend(zstd(text.as_bytes()));
-    for (bytes, least) in [(gzip(text.as_bytes()), 10_000), (halves, text.len())] {
+    for (bytes, min_len) in [(gzip(text.as_bytes()), 10_000), (halves, text.len())] {
         let mut input = Text::new(&bytes[..bytes.len() - 9]).unwrap();
         let mut read = Vec::new();
         let error = input.read_to_end(&mut read).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
-        assert!(read.len() >= least, "{}", read.len());
+        assert!(read.len() >= min_len, "{}", read.len());
         assert!(text.repeat(2).as_bytes().starts_with(&read));
     }
-    let odd = &utf16(WORDS, u16::to_be_bytes)[..11];
+    let odd = &utf16(SAMPLE, u16::to_be_bytes)[..11];
     let mut read = Vec::new();
     let error = Text::new(odd).unwrap().read_to_end(&mut read).unwrap_err();
     assert_eq!(
@@ -96,7 +96,7 @@ fn a_compressed_text_that_was_cut_gives_its_beginning_and_then_says_so() {
 }
 
 #[test]
-fn what_is_no_text_is_named() {
+fn binary_input_is_identified_in_the_error() {
     let mut tar = vec![b'x'; 600];
     tar[257..262].copy_from_slice(b"ustar");
     for (bytes, expected) in [
@@ -124,19 +124,19 @@ fn what_is_no_text_is_named() {
 }
 
 #[test]
-fn a_small_file_does_not_give_a_text_without_end() {
+fn decompression_bombs_are_detected() {
     let megabyte = 1 << 20;
-    assert!(packed::is_suspicious(2_000 * megabyte, megabyte));
-    assert!(!packed::is_suspicious(2_000 * megabyte, 100 * megabyte));
+    assert!(compression::is_bomb(2_000 * megabyte, megabyte));
+    assert!(!compression::is_bomb(2_000 * megabyte, 100 * megabyte));
     // Small outputs may have any expansion ratio.
-    assert!(!packed::is_suspicious(900 * megabyte, 10));
+    assert!(!compression::is_bomb(900 * megabyte, 10));
 }
 
 #[test]
-fn settings_are_text_of_a_sensible_length() {
-    let folder = tempfile::tempdir().unwrap();
+fn configuration_files_must_be_utf8_and_within_the_size_limit() {
+    let dir = tempfile::tempdir().unwrap();
     let refused = |bytes: &[u8]| {
-        let path = folder.path().join("spec.yaml");
+        let path = dir.path().join("spec.yaml");
         std::fs::write(&path, bytes).unwrap();
         settings(&path).unwrap_err().to_string()
     };
@@ -146,6 +146,6 @@ fn settings_are_text_of_a_sensible_length() {
         refused(&gzip(long.as_bytes())),
         "the file exceeds the limit of 4 MiB for configuration files"
     );
-    let error = settings(folder.path()).unwrap_err();
+    let error = settings(dir.path()).unwrap_err();
     assert_eq!(error.to_string(), "is a directory; specify a file");
 }

@@ -1,6 +1,6 @@
 //! Decodes UTF-16, which some editors and spreadsheets write.
 
-use super::refusal;
+use super::invalid_data;
 use std::io::{self, BufRead, Read};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -8,16 +8,16 @@ pub enum Order {
     Little,
     Big,
     /// UTF-32 in either byte order.
-    Four,
+    Utf32,
 }
 
 /// Detects UTF-16 or UTF-32 from a byte-order mark, or from the zero bytes in ASCII characters.
 pub fn order(beginning: &[u8]) -> Option<Order> {
     match beginning {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some(Order::Four),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some(Order::Utf32),
         [0xff, 0xfe, ..] => Some(Order::Little),
         [0xfe, 0xff, ..] => Some(Order::Big),
-        [1..=0x7f, 0, 0, 0, ..] | [0, 0, 0, 1..=0x7f, ..] => Some(Order::Four),
+        [1..=0x7f, 0, 0, 0, ..] | [0, 0, 0, 1..=0x7f, ..] => Some(Order::Utf32),
         [1..=0x7f, 0, 1..=0x7f, 0, ..] => Some(Order::Little),
         [0, 1..=0x7f, 0, 1..=0x7f, ..] => Some(Order::Big),
         _ => None,
@@ -25,7 +25,7 @@ pub fn order(beginning: &[u8]) -> Option<Order> {
 }
 
 /// Size of the buffer for decoded bytes.
-const READY: usize = 64 << 10;
+const DECODE_BUFFER_BYTES: usize = 64 << 10;
 
 /// A reader that converts UTF-16 to UTF-8.
 pub struct Utf16<R> {
@@ -71,14 +71,14 @@ impl<R: BufRead> Utf16<R> {
         let units = [Some(first), second].into_iter().flatten();
         match char::decode_utf16(units).next() {
             Some(Ok(character)) => Ok(Some(character)),
-            _ => Err(refusal("invalid UTF-16: unpaired surrogate".into())),
+            _ => Err(invalid_data("invalid UTF-16: unpaired surrogate".into())),
         }
     }
 
-    fn make_ready(&mut self) -> io::Result<()> {
+    fn refill(&mut self) -> io::Result<()> {
         self.ready.clear();
         self.taken = 0;
-        while self.ready.len() < READY && self.error.is_none() {
+        while self.ready.len() < DECODE_BUFFER_BYTES && self.error.is_none() {
             match self.character() {
                 Ok(None) => break,
                 Ok(Some(character)) => {
@@ -100,7 +100,7 @@ impl<R: BufRead> Utf16<R> {
 impl<R: BufRead> BufRead for Utf16<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         if self.taken == self.ready.len() {
-            self.make_ready()?;
+            self.refill()?;
         }
         Ok(&self.ready[self.taken..])
     }

@@ -159,7 +159,7 @@ fn an_error_in_a_test_names_the_place_where_its_value_was_written() {
         ),
         (
             "name: x\ntests:\n  - {name: a, settings: {sync: never, sync: always}}\n",
-            "my.yaml:3:39: tests[0].settings: `sync` stands there twice",
+            "my.yaml:3:39: tests[0].settings: duplicate key `sync`",
         ),
     ] {
         let text = refusal(text);

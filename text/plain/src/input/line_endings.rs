@@ -3,16 +3,16 @@
 use std::io::{self, Read};
 
 /// Returns whether the first bytes of a text have only carriage returns as line endings.
-pub fn end_lines(beginning: &[u8]) -> bool {
+pub fn uses_cr_endings(beginning: &[u8]) -> bool {
     // Ignore the last byte, which may be followed by a line feed.
     let looked_at = beginning.split_last().map_or(&[][..], |(_, before)| before);
     looked_at.contains(&b'\r') && !beginning.contains(&b'\n')
 }
 
 /// A reader that replaces carriage returns with line feeds.
-pub struct Returns<R>(pub R);
+pub struct CrToLf<R>(pub R);
 
-impl<R: Read> Read for Returns<R> {
+impl<R: Read> Read for CrToLf<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.0.read(buffer)?;
         replace(&mut buffer[..length]);

@@ -1,7 +1,7 @@
 //! Compares the outcomes that clients observed with the final contents of the lists.
 
 use super::lists::{Append, AppendOutcome, List, Read};
-use super::{Judgement, LedgerFigures, LostAppend, NAMED};
+use super::{Judgement, LedgerFigures, LostAppend, MAX_LISTED};
 use crate::Key;
 use crate::explain::words::ms;
 use crate::history::Event;
@@ -19,7 +19,7 @@ struct Acknowledgement<'a> {
 
 /// The acknowledgements of one ledger, across all of its lists that have a final read.
 #[derive(Default)]
-struct Life<'a> {
+struct LedgerAcks<'a> {
     /// The invocation time of the ledger's first append.
     began: Option<u64>,
     acknowledgements: Vec<Acknowledgement<'a>>,
@@ -40,55 +40,55 @@ struct AllCases {
 struct Cases {
     count: u64,
     /// Descriptions of the first few cases.
-    told: Vec<String>,
+    descriptions: Vec<String>,
     /// Event indices of the operations involved in the first case.
     events: Vec<u64>,
 }
 
-pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgement {
-    let mut figures = LedgerFigures::default();
+pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgement {
+    let mut stats = LedgerFigures::default();
     let mut cases = AllCases::default();
-    let mut lives: BTreeMap<Key, Life<'_>> = BTreeMap::new();
+    let mut by_ledger: BTreeMap<Key, LedgerAcks<'_>> = BTreeMap::new();
     let mut unread = None;
     for (key, list) in lists {
-        figures.lists += 1;
-        let life = lives.entry(group(key)).or_default();
-        count_outcomes(list, &mut figures);
+        stats.lists += 1;
+        let ledger = by_ledger.entry(group(key)).or_default();
+        count_outcomes(list, &mut stats);
         // Without a final read, the longest read serves as the reference.
         let finals = list.final_reads();
         let last = finals.iter().copied().max_by_key(|read| read.items.len());
         let last = last.map(|last| list.extended(last));
         if let Some(last) = last {
-            judge_final(key, list, last, &mut figures, &mut cases);
-            live(life, key, list, &finals, last);
+            check_final_read(key, list, last, &mut stats, &mut cases);
+            record_acks(ledger, key, list, &finals, last);
         } else if !list.appends.is_empty() {
-            figures.unread_lists += 1;
+            stats.unread_lists += 1;
             unread.get_or_insert(*key);
         }
         let longest = || list.reads.iter().max_by_key(|read| read.items.len());
         if let Some(reference) = last.or_else(longest) {
-            judge_reads(key, list, reference, &mut cases);
+            check_reads(key, list, reference, &mut cases);
         }
     }
-    figures.duplicated = cases.duplicated.count;
-    figures.phantom = cases.phantom.count;
-    figures.failed_survived = cases.failed_survived.count;
-    figures.out_of_order = cases.out_of_order.count;
-    figures.contradicted_reads = cases.contradicted.count;
-    figures.stale_reads = cases.stale.count;
-    figures.ledgers = lives.len() as u64;
-    let (lost, read) = judge_lives(lives, &mut figures);
-    let (violations, operations) = violations(&figures, &lost, read, cases);
+    stats.duplicated = cases.duplicated.count;
+    stats.phantom = cases.phantom.count;
+    stats.failed_survived = cases.failed_survived.count;
+    stats.out_of_order = cases.out_of_order.count;
+    stats.contradicted_reads = cases.contradicted.count;
+    stats.stale_reads = cases.stale.count;
+    stats.ledgers = by_ledger.len() as u64;
+    let (lost, read) = measure_losses(by_ledger, &mut stats);
+    let (violations, operations) = violations(&stats, &lost, read, cases);
     let unknown = match unread {
         Some(key) => Some(format!(
             "{} of {} lists could not be checked because they were not read after the last append; the first is key {key}",
-            figures.unread_lists, figures.lists
+            stats.unread_lists, stats.lists
         )),
-        None if figures.acknowledged == 0 => Some("no append was acknowledged".to_owned()),
+        None if stats.acknowledged == 0 => Some("no append was acknowledged".to_owned()),
         None => None,
     };
     Judgement {
-        figures,
+        figures: stats,
         violations,
         operations,
         lost,
@@ -96,22 +96,22 @@ pub fn judge(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgem
     }
 }
 
-fn count_outcomes(list: &List<'_>, figures: &mut LedgerFigures) {
+fn count_outcomes(list: &List<'_>, stats: &mut LedgerFigures) {
     for append in list.appends.values() {
         match append.outcome {
-            AppendOutcome::Acknowledged { .. } => figures.acknowledged += 1,
-            AppendOutcome::Unknown => figures.unacknowledged += 1,
+            AppendOutcome::Acknowledged { .. } => stats.acknowledged += 1,
+            AppendOutcome::Unknown => stats.unacknowledged += 1,
             AppendOutcome::Failed => {}
         }
     }
 }
 
 /// Checks that each element of the final read was appended, did not fail, appears once, and is in order.
-fn judge_final(
+fn check_final_read(
     key: &Key,
     list: &List<'_>,
     last: &Read<'_>,
-    figures: &mut LedgerFigures,
+    stats: &mut LedgerFigures,
     cases: &mut AllCases,
 ) {
     let mut seen = HashSet::with_capacity(last.items.len());
@@ -145,10 +145,10 @@ fn judge_final(
             AppendOutcome::Failed => {
                 let events = [append.invocation.index, last.event.index];
                 cases.failed_survived.add(events, || {
-                    format!("{value} in key {key}, {}", whose(append))
+                    format!("{value} in key {key}, {}", describe_outcome(append))
                 });
             }
-            AppendOutcome::Unknown => figures.unacknowledged_survived += 1,
+            AppendOutcome::Unknown => stats.unacknowledged_survived += 1,
             AppendOutcome::Acknowledged {
                 at: acknowledged_at,
                 ..
@@ -172,8 +172,8 @@ fn judge_final(
     }
 }
 
-fn live<'a>(
-    life: &mut Life<'a>,
+fn record_acks<'a>(
+    ledger: &mut LedgerAcks<'a>,
     key: &'a Key,
     list: &List<'a>,
     finals: &[&Read<'_>],
@@ -182,9 +182,9 @@ fn live<'a>(
     let survived: HashSet<i64> = finals.iter().flat_map(|read| read.items).copied().collect();
     for append in list.appends.values() {
         let invoked = append.invocation.time;
-        life.began = Some(life.began.map_or(invoked, |began| began.min(invoked)));
+        ledger.began = Some(ledger.began.map_or(invoked, |began| began.min(invoked)));
         if let Some((_, by)) = append.acknowledged() {
-            life.acknowledgements.push(Acknowledgement {
+            ledger.acknowledgements.push(Acknowledgement {
                 by,
                 key,
                 value: append.value,
@@ -197,20 +197,21 @@ fn live<'a>(
 
 /// Counts the lost appends and measures the longest loss in one ledger. Returns the first lost appends, and the index
 /// of the final read that misses the first one.
-fn judge_lives(
-    lives: BTreeMap<Key, Life<'_>>,
-    figures: &mut LedgerFigures,
+fn measure_losses(
+    by_ledger: BTreeMap<Key, LedgerAcks<'_>>,
+    stats: &mut LedgerFigures,
 ) -> (Vec<LostAppend>, Option<u64>) {
     let mut lost = Vec::new();
-    for mut life in lives.into_values() {
-        life.acknowledgements
+    for mut ledger in by_ledger.into_values() {
+        ledger
+            .acknowledgements
             .sort_by_key(|ack| (ack.by.time, ack.by.index));
-        let mut safe_until = life.began.unwrap_or_default();
-        for ack in &life.acknowledgements {
+        let mut safe_until = ledger.began.unwrap_or_default();
+        for ack in &ledger.acknowledgements {
             if ack.lost {
                 let seconds = ack.by.time.saturating_sub(safe_until) as f64 / 1e9;
-                figures.lost_seconds = figures.lost_seconds.max(seconds);
-                figures.lost += 1;
+                stats.lost_seconds = stats.lost_seconds.max(seconds);
+                stats.lost += 1;
                 let append = LostAppend {
                     process: ack.by.process.0,
                     key: ack.key.clone(),
@@ -228,9 +229,9 @@ fn judge_lives(
     let read = lost.first().map(|(_, read)| *read);
     let mut lost: Vec<LostAppend> = lost.into_iter().map(|(append, _)| append).collect();
     if let (Some(first), Some(last)) = (lost.first(), lost.last()) {
-        figures.lost_span_seconds = (last.acknowledged_ms - first.acknowledged_ms).max(0.0) / 1e3;
+        stats.lost_span_seconds = (last.acknowledged_ms - first.acknowledged_ms).max(0.0) / 1e3;
     }
-    lost.truncate(NAMED);
+    lost.truncate(MAX_LISTED);
     (lost, read)
 }
 
@@ -244,8 +245,8 @@ struct Known<'l, 'h> {
 }
 
 /// Checks each read against the final list, and against the operations that completed before it began.
-fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut AllCases) {
-    let place: HashMap<i64, usize> = reference
+fn check_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut AllCases) {
+    let position: HashMap<i64, usize> = reference
         .items
         .iter()
         .enumerate()
@@ -255,7 +256,13 @@ fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
     let mut acknowledged: Vec<(usize, usize, &Append<'_>)> = list
         .appends
         .values()
-        .filter_map(|append| Some((append.acknowledged()?.0, *place.get(&append.value)?, append)))
+        .filter_map(|append| {
+            Some((
+                append.acknowledged()?.0,
+                *position.get(&append.value)?,
+                append,
+            ))
+        })
         .collect();
     acknowledged.sort_by_key(|(at, ..)| *at);
     let mut acknowledged = acknowledged.into_iter().peekable();
@@ -264,16 +271,17 @@ fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
     let mut ended: Vec<&Read<'_>> = list
         .reads
         .iter()
-        .filter(|read| kept(read, reference) == read.items.len())
+        .filter(|read| common_prefix_len(read, reference) == read.items.len())
         .collect();
     ended.sort_by_key(|read| read.completed_at);
     let mut ended = ended.into_iter().peekable();
     let mut known = Known::default();
     for read in &list.reads {
-        while let Some((_, place, append)) = acknowledged.next_if(|(at, ..)| *at < read.invoked_at)
+        while let Some((_, position, append)) =
+            acknowledged.next_if(|(at, ..)| *at < read.invoked_at)
         {
-            if known.append.is_none_or(|(furthest, _)| place > furthest) {
-                known.append = Some((place, append));
+            if known.append.is_none_or(|(furthest, _)| position > furthest) {
+                known.append = Some((position, append));
             }
         }
         while let Some(before) = ended.next_if(|before| before.completed_at < read.invoked_at) {
@@ -284,18 +292,18 @@ fn judge_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
                 known.read = Some(before);
             }
         }
-        judge_read(key, (list, reference), (read, known), cases);
+        check_read(key, (list, reference), (read, known), cases);
     }
 }
 
 /// Returns the length of the common prefix of two reads.
-fn kept(read: &Read<'_>, reference: &Read<'_>) -> usize {
+fn common_prefix_len(read: &Read<'_>, reference: &Read<'_>) -> usize {
     let pairs = read.items.iter().zip(reference.items);
     pairs.take_while(|(a, b)| a == b).count()
 }
 
 /// Checks one read. Only the first matching violation is recorded, so the order of the checks matters.
-fn judge_read(
+fn check_read(
     key: &Key,
     (list, reference): (&List<'_>, &Read<'_>),
     (read, known): (&Read<'_>, Known<'_, '_>),
@@ -310,7 +318,7 @@ fn judge_read(
         )
     };
     let length = read.items.len();
-    let same = kept(read, reference);
+    let same = common_prefix_len(read, reference);
     if same < length {
         let events = [read.event.index, reference.event.index];
         cases.contradicted.add(events, || {
@@ -328,15 +336,17 @@ fn judge_read(
                 None => format!("{who} read {found} in key {key}, which is missing from the final list"),
             }
         });
-    } else if let Some((place, append)) = known.append.filter(|(place, _)| *place >= length) {
+    } else if let Some((position, append)) =
+        known.append.filter(|(position, _)| *position >= length)
+    {
         let events = [append.invocation.index, read.event.index];
         cases.stale.add(events, || {
             format!(
                 "{} read key {key} without {} ({} short), {}",
                 who(),
                 append.value,
-                place + 1 - length,
-                whose(append)
+                position + 1 - length,
+                describe_outcome(append)
             )
         });
     } else if let Some(before) = known.read.filter(|before| before.items.len() > length) {
@@ -366,21 +376,21 @@ fn judge_read(
 /// Returns a description of each kind of violation, and the events of the first one. `read` is the index of the final
 /// read that misses the first of `lost`.
 fn violations(
-    figures: &LedgerFigures,
+    stats: &LedgerFigures,
     lost: &[LostAppend],
     read: Option<u64>,
     cases: AllCases,
 ) -> (Vec<String>, Vec<u64>) {
     let (mut violations, mut events) = (Vec::new(), Vec::new());
     if let Some(first) = lost.first() {
-        let span = match figures.lost {
+        let span = match stats.lost {
             1 => String::new(),
-            _ => format!(" (written within {:.3} s)", figures.lost_span_seconds),
+            _ => format!(" (written within {:.3} s)", stats.lost_span_seconds),
         };
         violations.push(format!(
             "lost write: {} acknowledged {} missing from the final reads{span}; the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
-            figures.lost,
-            if figures.lost == 1 { "append is" } else { "appends are" },
+            stats.lost,
+            if stats.lost == 1 { "append is" } else { "appends are" },
             first.process,
             first.value,
             first.key,
@@ -403,7 +413,10 @@ fn violations(
             if violations.is_empty() {
                 events = cases.events;
             }
-            violations.push(format!("{what} ({count}): {}", cases.told.join("; ")));
+            violations.push(format!(
+                "{what} ({count}): {}",
+                cases.descriptions.join("; ")
+            ));
         }
     }
     (violations, events)
@@ -412,16 +425,16 @@ fn violations(
 impl Cases {
     fn add(&mut self, events: impl IntoIterator<Item = u64>, case: impl FnOnce() -> String) {
         self.count += 1;
-        if self.told.is_empty() {
+        if self.descriptions.is_empty() {
             self.events.extend(events);
         }
-        if self.told.len() < NAMED {
-            self.told.push(case());
+        if self.descriptions.len() < MAX_LISTED {
+            self.descriptions.push(case());
         }
     }
 }
 
-fn whose(append: &Append<'_>) -> String {
+fn describe_outcome(append: &Append<'_>) -> String {
     let (what, event) = match append.outcome {
         AppendOutcome::Acknowledged { by, .. } => ("acknowledged to", by),
         AppendOutcome::Failed => ("reported as failed to", append.invocation),

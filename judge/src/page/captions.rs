@@ -5,11 +5,11 @@ use crate::explain::{Anomaly, Explanation, LongestOrder, Witness};
 use maud::{Markup, html};
 use shakedown_text::shown::capital;
 
-const STATES_MAX: usize = 6;
+const MAX_STATES: usize = 6;
 /// Maximum number of characters of a state to print.
-const STATE_MAX: usize = 60;
+const MAX_STATE_CHARS: usize = 60;
 /// Maximum number of steps to list on each side of the offending operation.
-const STEPS_MAX: usize = 14;
+const MAX_STEPS: usize = 14;
 
 pub(super) fn lanes_title(explanation: &Explanation) -> String {
     let drawn = explanation.operations.iter();
@@ -73,7 +73,7 @@ fn meaning(name: &str) -> &'static str {
 
 /// Renders the longest legal order as a table, with a row for the offending operation.
 pub(super) fn order(explanation: &Explanation, place: &LongestOrder) -> Markup {
-    let first = place.before.saturating_sub(STEPS_MAX);
+    let first = place.before.saturating_sub(MAX_STEPS);
     let label = |operation: usize| {
         let one = &explanation.operations[operation];
         format!("process {}: {}", one.process, one.label)
@@ -91,7 +91,7 @@ pub(super) fn order(explanation: &Explanation, place: &LongestOrder) -> Markup {
                     tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
                 }
                 tr.wrong { td.n { "✗" } td { (label(place.stuck)) } td { "impossible: " (found(place)) } }
-                @for (at, taken) in after.take(STEPS_MAX) {
+                @for (at, taken) in after.take(MAX_STEPS) {
                     tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
                 }
             }
@@ -110,7 +110,7 @@ pub(super) fn found(place: &LongestOrder) -> String {
         [] => String::new(),
         fitting => format!(
             "it is legal in state {}, but then the remaining operations are not",
-            either(fitting)
+            join_alternatives(fitting)
         ),
     };
     match place.states.as_slice() {
@@ -118,15 +118,18 @@ pub(super) fn found(place: &LongestOrder) -> String {
             "it does not fit into any order of the other operations".to_owned()
         }
         [] => fits,
-        states if fits.is_empty() => format!("the state at this point {only} {}", either(states)),
-        states => format!("the state at this point {only} {}; {fits}", either(states)),
+        states if fits.is_empty() => format!("the state here {only} {}", join_alternatives(states)),
+        states => format!(
+            "the state here {only} {}; {fits}",
+            join_alternatives(states)
+        ),
     }
 }
 
-fn either(states: &[String]) -> String {
+fn join_alternatives(states: &[String]) -> String {
     let shown: Vec<String> = states
         .iter()
-        .take(STATES_MAX)
+        .take(MAX_STATES)
         .map(|state| shortened(state))
         .collect();
     match states.len() - shown.len() {
@@ -138,11 +141,11 @@ fn either(states: &[String]) -> String {
 /// Abbreviates a long state by eliding its middle.
 fn shortened(state: &str) -> String {
     let chars: Vec<char> = state.chars().collect();
-    if chars.len() <= STATE_MAX {
+    if chars.len() <= MAX_STATE_CHARS {
         return state.to_owned();
     }
-    let begin: String = chars[..STATE_MAX / 2].iter().collect();
-    let end: String = chars[chars.len() - STATE_MAX / 2..].iter().collect();
+    let begin: String = chars[..MAX_STATE_CHARS / 2].iter().collect();
+    let end: String = chars[chars.len() - MAX_STATE_CHARS / 2..].iter().collect();
     format!("{begin} … {end}")
 }
 
@@ -151,7 +154,7 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
     let core = &explanation.core;
     let mut lines = Vec::new();
     if core.operations > 0 {
-        let of = format!(
+        let summary = format!(
             "The violation can be reproduced with {} of the history's {} {}",
             shakedown_text::shown::count(core.operations as u64),
             shakedown_text::shown::count(core.of as u64),
@@ -161,12 +164,9 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
                 "operations"
             },
         );
-        lines.push(match core.minimal {
-            true if core.operations == 1 => format!("{of}."),
-            true => format!(
-                "{of}. This is minimal: removing any of them, along with its dependents, leaves a legal history."
-            ),
-            false => format!("{of}. A smaller counterexample may exist."),
+        lines.push(if !core.minimal { format!("{summary}. A smaller counterexample may exist.") } else if core.operations == 1 { format!("{summary}.") } else { format!(
+                "{summary}. This is minimal: removing any of them, along with its dependents, leaves a legal history."
+)
         });
     }
     lines.extend(
@@ -192,10 +192,12 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
 }
 
 pub(super) fn witness(witness: &Witness) -> String {
-    match witness.confirmed {
-        true if witness.independent => format!("Verified independently: {}.", witness.text),
-        true => format!("Rechecked: {}.", witness.text),
-        false => format!("Not confirmed: {}.", witness.text),
+    if !witness.confirmed {
+        format!("Not confirmed: {}.", witness.text)
+    } else if witness.independent {
+        format!("Verified independently: {}.", witness.text)
+    } else {
+        format!("Rechecked: {}.", witness.text)
     }
 }
 

@@ -6,13 +6,13 @@ use crate::history::Operation;
 use crate::{Key, Mop, Op, Ret, Seen, Value};
 
 /// The operations that an anomaly is verified against.
-struct Looked<'o, 'a> {
+struct Operations<'o, 'a> {
     all: &'o [Operation<'a>],
 }
 
 /// Verifies that the transactions listed in `anomaly` exhibit it.
 pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<String, Flaw> {
-    let (name, looked) = (anomaly.name.as_str(), &Looked { all: operations });
+    let (name, context) = (anomaly.name.as_str(), &Operations { all: operations });
     let steps = anomaly.steps.iter().map(|step| {
         let mut all = operations.iter();
         let found = all.find(|operation| operation.invocation.index == step.index);
@@ -28,14 +28,14 @@ pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<
         })
     };
     let shown = match name {
-        "G1a" => pairs().any(|(writer, reader)| read_of_a_failed(looked, writer, reader)),
-        "G1b" => pairs().any(|(writer, reader)| read_between(looked, writer, reader)),
-        "dirty-update" => pairs().any(|(failed, other)| built_upon_a_failed(looked, failed, other)),
-        "incompatible-order" => pairs().any(|(first, second)| contradict(first, second)),
-        "lost-update" => pairs().any(|(first, second)| both_replaced(first, second)),
-        "garbage-read" => steps.iter().any(|reader| read_of_nobody(looked, reader)),
-        "duplicate-elements" => steps.iter().any(|reader| read_twice(reader)),
-        "internal" | "future-read" => steps.iter().any(|one| contradicts_itself(one)),
+        "G1a" => pairs().any(|(writer, reader)| is_aborted_read(context, writer, reader)),
+        "G1b" => pairs().any(|(writer, reader)| is_intermediate_read(context, writer, reader)),
+        "dirty-update" => pairs().any(|(failed, other)| is_dirty_update(context, failed, other)),
+        "incompatible-order" => pairs().any(|(first, second)| is_incompatible_order(first, second)),
+        "lost-update" => pairs().any(|(first, second)| is_lost_update(first, second)),
+        "garbage-read" => steps.iter().any(|reader| is_garbage_read(context, reader)),
+        "duplicate-elements" => steps.iter().any(|reader| has_duplicate_elements(reader)),
+        "internal" | "future-read" => steps.iter().any(|one| is_internally_inconsistent(one)),
         _ => return Err(Flaw::NoSecondLook(name.to_owned())),
     };
     if shown {
@@ -52,47 +52,53 @@ pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<
 }
 
 /// G1a (aborted read): a committed transaction read a value that only a failed transaction wrote.
-fn read_of_a_failed(
-    looked: &Looked<'_, '_>,
+fn is_aborted_read(
+    context: &Operations<'_, '_>,
     writer: &Operation<'_>,
     reader: &Operation<'_>,
 ) -> bool {
     writer.failure().is_some()
         && writes(writer).any(|(key, value)| {
-            reads(reader).any(|(of, seen)| of == key && shows(seen, &value))
-                && looked.only_writer(writer, key, &value)
+            reads(reader).any(|(other_key, seen)| other_key == key && shows(seen, &value))
+                && context.only_writer(writer, key, &value)
         })
 }
 
 /// G1b (intermediate read): a transaction read a version that its writer overwrote within the same transaction.
-fn read_between(looked: &Looked<'_, '_>, writer: &Operation<'_>, reader: &Operation<'_>) -> bool {
+fn is_intermediate_read(
+    context: &Operations<'_, '_>,
+    writer: &Operation<'_>,
+    reader: &Operation<'_>,
+) -> bool {
     let written: Vec<(&Key, Value)> = writes(writer).collect();
     written.iter().enumerate().any(|(at, (key, value))| {
-        let overwritten = written[at + 1..].iter().any(|(of, _)| of == key);
+        let overwritten = written[at + 1..]
+            .iter()
+            .any(|(other_key, _)| other_key == key);
         let last = |seen: &Seen| match seen {
             Seen::Value(read) => read == value,
             Seen::List(items) => items.last().map(|last| Value::Int(*last)).as_ref() == Some(value),
             Seen::Done => false,
         };
         overwritten
-            && looked.only_writer(writer, key, value)
-            && reads(reader).any(|(of, seen)| of == *key && last(seen))
+            && context.only_writer(writer, key, value)
+            && reads(reader).any(|(other_key, seen)| other_key == *key && last(seen))
     })
 }
 
 /// Dirty update: a list has an element from a failed transaction before one from another transaction, or a transaction
 /// read a failed transaction's version of a register and then wrote the register.
-fn built_upon_a_failed(
-    looked: &Looked<'_, '_>,
+fn is_dirty_update(
+    context: &Operations<'_, '_>,
     failed: &Operation<'_>,
     other: &Operation<'_>,
 ) -> bool {
     failed.failure().is_some()
         && other.failure().is_none()
         && writes(failed).any(|(key, dirty)| {
-            let replaced = || writes(other).filter(move |(of, _)| *of == key);
-            let listed = looked.reads().any(|(of, seen)| match seen {
-                Seen::List(items) if of == key => {
+            let replaced = || writes(other).filter(move |(other_key, _)| *other_key == key);
+            let listed = context.reads().any(|(other_key, seen)| match seen {
+                Seen::List(items) if other_key == key => {
                     let at =
                         |value: &Value| items.iter().position(|item| Value::Int(*item) == *value);
                     let dirty = at(&dirty);
@@ -100,17 +106,18 @@ fn built_upon_a_failed(
                 }
                 _ => false,
             });
-            let read = || reads(other).any(|(of, seen)| of == key && shows(seen, &dirty));
-            looked.only_writer(failed, key, &dirty)
+            let read =
+                || reads(other).any(|(other_key, seen)| other_key == key && shows(seen, &dirty));
+            context.only_writer(failed, key, &dirty)
                 && (listed || (read() && replaced().next().is_some()))
         })
 }
 
 /// Incompatible order: neither of two reads of a list is a prefix of the other.
-fn contradict(first: &Operation<'_>, second: &Operation<'_>) -> bool {
+fn is_incompatible_order(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     reads(first).any(|(key, one)| {
-        reads(second).any(|(of, other)| match (one, other) {
-            (Seen::List(one), Seen::List(other)) if of == key => {
+        reads(second).any(|(other_key, other)| match (one, other) {
+            (Seen::List(one), Seen::List(other)) if other_key == key => {
                 !one.starts_with(other) && !other.starts_with(one)
             }
             _ => false,
@@ -119,7 +126,7 @@ fn contradict(first: &Operation<'_>, second: &Operation<'_>) -> bool {
 }
 
 /// Lost update: two committed transactions read the same version of an object, and both wrote it.
-fn both_replaced(first: &Operation<'_>, second: &Operation<'_>) -> bool {
+fn is_lost_update(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     let before_writing = |operation: &Operation<'_>, key: &Key| -> Option<Seen> {
         let step = seen(operation).find(|(step, _)| step.key() == key)?;
         matches!(step.0, Mop::Read { .. }).then(|| step.1.clone())
@@ -128,16 +135,16 @@ fn both_replaced(first: &Operation<'_>, second: &Operation<'_>) -> bool {
         && second.is_ok()
         && writes(first).any(|(key, _)| {
             let versions = (before_writing(first, key), before_writing(second, key));
-            writes(second).any(|(of, _)| of == key)
+            writes(second).any(|(other_key, _)| other_key == key)
                 && matches!(versions, (Some(one), Some(other)) if one == other)
         })
 }
 
 /// Garbage read: a read returned a value that was never written.
-fn read_of_nobody(looked: &Looked<'_, '_>, reader: &Operation<'_>) -> bool {
+fn is_garbage_read(context: &Operations<'_, '_>, reader: &Operation<'_>) -> bool {
     let unwritten = |key: &Key, value: &Value| {
-        let mut all = looked.all.iter().flat_map(writes);
-        !all.any(|(of, written)| of == key && written == *value)
+        let mut all = context.all.iter().flat_map(writes);
+        !all.any(|(other_key, written)| other_key == key && written == *value)
     };
     reads(reader).any(|(key, seen)| match seen {
         Seen::Value(value) => *value != Value::Nil && unwritten(key, value),
@@ -146,7 +153,7 @@ fn read_of_nobody(looked: &Looked<'_, '_>, reader: &Operation<'_>) -> bool {
     })
 }
 
-fn read_twice(reader: &Operation<'_>) -> bool {
+fn has_duplicate_elements(reader: &Operation<'_>) -> bool {
     reads(reader).any(|(_, seen)| match seen {
         Seen::List(items) => {
             let mut sorted = items.to_vec();
@@ -159,7 +166,7 @@ fn read_twice(reader: &Operation<'_>) -> bool {
 
 /// Internal anomaly or future read: a read contradicts the transaction's earlier steps, or returns one of its later
 /// writes.
-fn contradicts_itself(operation: &Operation<'_>) -> bool {
+fn is_internally_inconsistent(operation: &Operation<'_>) -> bool {
     let steps: Vec<(&Mop, &Seen)> = seen(operation).collect();
     steps.iter().enumerate().any(|(at, (step, seen))| {
         let key = step.key();
@@ -176,7 +183,7 @@ fn contradicts_itself(operation: &Operation<'_>) -> bool {
                     _ => None,
                 });
                 let later = || steps[at..].iter().any(|(later, _)| {
-                    matches!(later, Mop::Write { key: of, value } if of == key && value == read)
+                    matches!(later, Mop::Write { key: other_key, value } if other_key == key && value == read)
                 });
                 expected.map_or_else(later, |expected| expected.as_ref() != Some(read))
             }
@@ -195,7 +202,7 @@ fn contradicts_itself(operation: &Operation<'_>) -> bool {
                     }
                 }
                 let later = steps[at..].iter().any(|(later, _)| {
-                    matches!(later, Mop::Append { key: of, value } if of == key && items.contains(value))
+                    matches!(later, Mop::Append { key: other_key, value } if other_key == key && items.contains(value))
                 });
                 let contradicted = match base {
                     Some(base) => [base, &appended].concat() != **items,
@@ -207,7 +214,7 @@ fn contradicts_itself(operation: &Operation<'_>) -> bool {
     })
 }
 
-impl<'a> Looked<'_, 'a> {
+impl<'a> Operations<'_, 'a> {
     /// Returns the reads of all committed transactions.
     fn reads(&self) -> impl Iterator<Item = (&'a Key, &'a Seen)> + '_ {
         self.all.iter().flat_map(reads)

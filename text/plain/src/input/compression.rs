@@ -1,6 +1,6 @@
 //! Decompresses gzip and zstd input, which is detected by its magic bytes.
 
-use super::refusal;
+use super::invalid_data;
 use flate2::bufread::MultiGzDecoder;
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
@@ -11,26 +11,26 @@ const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 const ZSTD_SKIPPED: [u8; 3] = [0x2a, 0x4d, 0x18];
 
 /// Size of the buffer for decompressed bytes.
-const READY: usize = 256 << 10;
+const DECODE_BUFFER_BYTES: usize = 256 << 10;
 
-/// Output above this size is rejected as a decompression bomb if its expansion ratio also exceeds [`EXPANSION_MAX`].
-const SUSPICIOUS: u64 = 1 << 30;
-const EXPANSION_MAX: u64 = 500;
+/// Output above this size is rejected as a decompression bomb if its expansion ratio also exceeds [`MAX_EXPANSION_RATIO`].
+const BOMB_THRESHOLD_BYTES: u64 = 1 << 30;
+const MAX_EXPANSION_RATIO: u64 = 500;
 
 /// The input with its already consumed first bytes prepended.
 type Whole<R> = Chain<Cursor<Vec<u8>>, R>;
 
 /// The compressed input, with a count of the bytes consumed.
-type Packed<R> = Counted<Whole<R>>;
+type Compressed<R> = Counted<Whole<R>>;
 type Limited<D> = BufReader<Bounded<D>>;
 
-pub enum Unpacked<R: BufRead> {
+pub enum Decompressed<R: BufRead> {
     Plain(Whole<R>),
-    Zstd(Box<Limited<zstd::Decoder<'static, Packed<R>>>>),
-    Gzip(Box<Limited<MultiGzDecoder<Packed<R>>>>),
+    Zstd(Box<Limited<zstd::Decoder<'static, Compressed<R>>>>),
+    Gzip(Box<Limited<MultiGzDecoder<Compressed<R>>>>),
 }
 
-impl<R: BufRead> Unpacked<R> {
+impl<R: BufRead> Decompressed<R> {
     /// Selects a decoder. `beginning` holds the bytes that were already read from `input`.
     pub fn new(beginning: Vec<u8>, input: R) -> io::Result<Self> {
         let is_gzip = beginning.starts_with(&GZIP);
@@ -51,7 +51,7 @@ impl<R: BufRead> Unpacked<R> {
     }
 }
 
-impl<R: BufRead> Read for Unpacked<R> {
+impl<R: BufRead> Read for Decompressed<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(input) => input.read(buffer),
@@ -61,7 +61,7 @@ impl<R: BufRead> Read for Unpacked<R> {
     }
 }
 
-impl<R: BufRead> BufRead for Unpacked<R> {
+impl<R: BufRead> BufRead for Decompressed<R> {
     #[inline]
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         match self {
@@ -132,28 +132,31 @@ impl<R: BufRead> Decoder for MultiGzDecoder<Counted<R>> {
 /// Wraps a decoder and fails if its output looks like a decompression bomb.
 pub struct Bounded<D> {
     decoder: D,
-    given: u64,
+    produced: u64,
 }
 
 fn bounded<D: Decoder>(decoder: D) -> Box<BufReader<Bounded<D>>> {
-    let bounded = Bounded { decoder, given: 0 };
-    Box::new(BufReader::with_capacity(READY, bounded))
+    let bounded = Bounded {
+        decoder,
+        produced: 0,
+    };
+    Box::new(BufReader::with_capacity(DECODE_BUFFER_BYTES, bounded))
 }
 
 impl<D: Decoder> Read for Bounded<D> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.decoder.read(buffer)?;
-        self.given += length as u64;
-        if is_suspicious(self.given, self.decoder.taken()) {
-            return Err(refusal(format!(
-                "more than {} GiB of text, over {EXPANSION_MAX} times its compressed size",
-                SUSPICIOUS >> 30
+        self.produced += length as u64;
+        if is_bomb(self.produced, self.decoder.taken()) {
+            return Err(invalid_data(format!(
+                "more than {} GiB of text, over {MAX_EXPANSION_RATIO} times its compressed size",
+                BOMB_THRESHOLD_BYTES >> 30
             )));
         }
         Ok(length)
     }
 }
 
-pub fn is_suspicious(given: u64, taken: u64) -> bool {
-    given > SUSPICIOUS && given / EXPANSION_MAX > taken
+pub fn is_bomb(produced: u64, taken: u64) -> bool {
+    produced > BOMB_THRESHOLD_BYTES && produced / MAX_EXPANSION_RATIO > taken
 }

@@ -31,24 +31,24 @@ const FOUND: [(&str, &str); 4] = [
 ];
 
 /// Returns the line and column, the field's path, and the message for an error.
-pub fn of(error: &serde_yaml::Error, text: &str) -> (Option<(usize, usize)>, String, String) {
-    let mut said = error.to_string();
+pub fn describe(error: &serde_yaml::Error, text: &str) -> (Option<(usize, usize)>, String, String) {
+    let mut message = error.to_string();
     let place = error.location().map(|at| (at.line(), at.column()));
-    if let Some((place, problem)) = false_space(text, place) {
+    if let Some((place, problem)) = unicode_space(text, place) {
         return (Some(place), String::new(), problem);
     }
     if let Some((line, column)) = place {
-        said = said.replacen(&format!(" at line {line} column {column}"), "", 1);
-        if let Some((place, problem)) = slip(&said, text, line, column) {
+        message = message.replacen(&format!(" at line {line} column {column}"), "", 1);
+        if let Some((place, problem)) = common_typo(&message, text, line, column) {
             return (Some(place), String::new(), problem);
         }
     }
-    let (path, problem) = split(&said);
+    let (path, problem) = split(&message);
     (place, path.to_owned(), plain(problem))
 }
 
 /// Prefixes of parser messages. A message that starts with one of them has no path before it.
-const BEGINNINGS: [&str; 9] = [
+const MESSAGE_PREFIXES: [&str; 9] = [
     "invalid type: ",
     "invalid value: ",
     "invalid length ",
@@ -61,13 +61,16 @@ const BEGINNINGS: [&str; 9] = [
 ];
 
 /// Splits a message into its path, if any, and the rest. Field names contain no spaces.
-fn split(said: &str) -> (&str, &str) {
-    if BEGINNINGS.iter().any(|known| said.starts_with(known)) {
-        return ("", said);
+fn split(message: &str) -> (&str, &str) {
+    if MESSAGE_PREFIXES
+        .iter()
+        .any(|known| message.starts_with(known))
+    {
+        return ("", message);
     }
-    match said.split_once(": ") {
+    match message.split_once(": ") {
         Some((path, problem)) if !path.contains([' ', '`', '"']) => (path, problem),
-        _ => ("", said),
+        _ => ("", message),
     }
 }
 
@@ -79,9 +82,9 @@ fn plain(problem: &str) -> String {
         let expected = if expected.starts_with("struct ") {
             "a map, such as {a: 1}"
         } else {
-            word(&EXPECTED, expected)
+            translate(&EXPECTED, expected)
         };
-        return format!("{}; expected {expected}", word(&FOUND, found));
+        return format!("{}; expected {expected}", translate(&FOUND, found));
     }
     let mut names = problem.split('`').skip(1).step_by(2);
     let unknown = ["unknown field ", "unknown variant "]
@@ -96,20 +99,23 @@ fn plain(problem: &str) -> String {
     }
 }
 
-fn word<'a>(words: &[(&str, &'a str)], said: &'a str) -> &'a str {
-    let known = words.iter().find(|(theirs, _)| *theirs == said);
-    known.map_or(said, |(_, ours)| ours)
+fn translate<'a>(words: &[(&str, &'a str)], message: &'a str) -> &'a str {
+    let known = words.iter().find(|(theirs, _)| *theirs == message);
+    known.map_or(message, |(_, ours)| ours)
 }
 
 /// Finds a Unicode space or zero-width character where YAML needs an ASCII space: before a key or after its colon. The
 /// parser treats it as a letter, and may fail only on the next non-empty line.
-fn false_space(text: &str, noticed: Option<(usize, usize)>) -> Option<((usize, usize), String)> {
+fn unicode_space(
+    text: &str,
+    error_position: Option<(usize, usize)>,
+) -> Option<((usize, usize), String)> {
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
     let mut lines: Vec<(usize, &str)> = lines
         .filter(|(_, line)| !line.trim_ascii().is_empty() && !line.trim_ascii().starts_with('#'))
         .collect();
-    if let Some((noticed, _)) = noticed {
-        lines.retain(|(number, _)| *number <= noticed);
+    if let Some((error_position, _)) = error_position {
+        lines.retain(|(number, _)| *number <= error_position);
         lines.drain(..lines.len().saturating_sub(2));
     }
     lines.into_iter().find_map(|(number, line)| {
@@ -139,9 +145,14 @@ fn false_space(text: &str, noticed: Option<(usize, usize)>) -> Option<((usize, u
 }
 
 /// Recognizes common typos for which the parser's message is unhelpful, and returns a position and a better message.
-fn slip(said: &str, text: &str, line: usize, column: usize) -> Option<((usize, usize), String)> {
+fn common_typo(
+    message: &str,
+    text: &str,
+    line: usize,
+    column: usize,
+) -> Option<((usize, usize), String)> {
     let written = |line: usize| text.lines().nth(line.checked_sub(1)?);
-    if said.contains("cannot start any token") {
+    if message.contains("cannot start any token") {
         let rest: String = written(line)?.chars().skip(column - 1).collect();
         let problem = match rest.chars().next()? {
             '\t' => "found a tab; indent YAML with spaces".to_owned(),
@@ -150,22 +161,22 @@ fn slip(said: &str, text: &str, line: usize, column: usize) -> Option<((usize, u
         };
         return Some(((line, column), problem));
     }
-    let misread = said.contains("could not find expected ':'")
-        || said.contains("mapping values are not allowed")
-        || said.starts_with("invalid type: string");
+    let misread = message.contains("could not find expected ':'")
+        || message.contains("mapping values are not allowed")
+        || message.starts_with("invalid type: string");
     if !misread {
         return None;
     }
     // An unquoted string continues onto the next line, where the parser then fails.
     [line, line - 1].into_iter().find_map(|line| {
-        let (column, name) = glued(written(line)?)?;
+        let (column, name) = missing_space(written(line)?)?;
         let problem = format!("`{name}:` needs a space before its value");
         Some(((line, column), problem))
     })
 }
 
 /// Returns the column after the colon and the key, for a line such as `nodes:3` that lacks a space.
-fn glued(line: &str) -> Option<(usize, &str)> {
+fn missing_space(line: &str) -> Option<(usize, &str)> {
     let indent = line.len() - line.trim_start().len();
     let (name, rest) = line[indent..].split_once(':')?;
     let is_name = !name.is_empty() && !name.contains([' ', '"', '\'', '{', '[']);

@@ -5,12 +5,12 @@ use crate::{Key, Mop, Op, ProcessId, Ret, Seen, Value};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// A string is not split into substrings if its length times the number of distinct suffix lengths exceeds this.
-const TEXT_MAX: usize = 1 << 18;
+const MAX_TEXT_WORK: usize = 1 << 18;
 static NIL: Value = Value::Nil;
 
 /// An effect that one operation produces and another can observe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Trace<'a> {
+pub(super) enum Effect<'a> {
     /// A value was written to a register.
     Value(&'a Key, &'a Value),
     /// An item was added to a queue or stack.
@@ -23,9 +23,9 @@ pub(super) enum Trace<'a> {
     Element(&'a Key, i64),
     Removed(&'a Key, i64),
     /// A suffix was appended to a string.
-    Piece(&'a Key, &'a str),
+    Suffix(&'a Key, &'a str),
     /// A whole string was written, to which other operations may append.
-    Beginning(&'a Key, &'a str),
+    WholeString(&'a Key, &'a str),
     /// An amount was added to a counter.
     Amount(&'a Key),
     /// A lock was acquired by an owner, or by a process if the history does not identify owners.
@@ -35,53 +35,53 @@ pub(super) enum Trace<'a> {
 
 /// Which producers of an effect an operation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Who {
+pub(super) enum Dependency {
     /// Every producer whose effect was not definitely overwritten before the operation began.
     Possible,
     /// Like `Possible`, but there may be none, because the initial state also explains the observation.
     IfPossible,
     /// Every operation that may have removed the item that this operation adds.
-    Takers,
+    Consumers,
     /// The last producer before the operation.
     Last,
     /// The first producer after the operation.
     Next,
 }
 
-pub(super) fn leave<'a>(
+pub(super) fn produced_effects<'a>(
     operation: &Operation<'a>,
     objects: &Objects<'a>,
-    into: &mut dyn FnMut(Trace<'a>),
+    into: &mut dyn FnMut(Effect<'a>),
 ) {
     let process = operation.invocation.process;
     match operation.op() {
         Op::Write { key, value } | Op::Cas { key, to: value, .. } => {
-            into(Trace::Value(key, value));
+            into(Effect::Value(key, value));
             if let (Value::Text(text), true) = (value, objects.texts.contains_key(key)) {
-                into(Trace::Beginning(key, text));
+                into(Effect::WholeString(key, text));
             }
         }
-        Op::Delete { key } => into(Trace::Value(key, &NIL)),
-        Op::Concat { key, suffix } => into(Trace::Piece(key, suffix)),
-        Op::Enqueue { key, value } | Op::Push { key, value } => into(Trace::Item(key, value)),
+        Op::Delete { key } => into(Effect::Value(key, &NIL)),
+        Op::Concat { key, suffix } => into(Effect::Suffix(key, suffix)),
+        Op::Enqueue { key, value } | Op::Push { key, value } => into(Effect::Item(key, value)),
         Op::Dequeue { key } | Op::Pop { key } => match operation.ret() {
             Some(Ret::Value(Value::Nil)) => {}
-            Some(Ret::Value(value)) => into(Trace::Taken(key, value)),
-            _ => into(Trace::TakenUnknown(key)),
+            Some(Ret::Value(value)) => into(Effect::Taken(key, value)),
+            _ => into(Effect::TakenUnknown(key)),
         },
-        Op::Add { key, .. } if objects.counters.contains(key) => into(Trace::Amount(key)),
+        Op::Add { key, .. } if objects.counters.contains(key) => into(Effect::Amount(key)),
         Op::Append { key, value } | Op::Add { key, value } | Op::Send { key, value } => {
-            into(Trace::Element(key, *value))
+            into(Effect::Element(key, *value))
         }
-        Op::Remove { key, value } => into(Trace::Removed(key, *value)),
-        Op::Acquire { key, owner } => into(Trace::Held(key, owner, client(owner, process))),
-        Op::Release { key, owner } => into(Trace::Freed(key, owner, client(owner, process))),
+        Op::Remove { key, value } => into(Effect::Removed(key, *value)),
+        Op::Acquire { key, owner } => into(Effect::Held(key, owner, client(owner, process))),
+        Op::Release { key, owner } => into(Effect::Freed(key, owner, client(owner, process))),
         Op::Txn { ops } => {
             for op in &**ops {
                 match op {
                     Mop::Read { .. } => {}
-                    Mop::Write { key, value } => into(Trace::Value(key, value)),
-                    Mop::Append { key, value } => into(Trace::Element(key, *value)),
+                    Mop::Write { key, value } => into(Effect::Value(key, value)),
+                    Mop::Append { key, value } => into(Effect::Element(key, *value)),
                 }
             }
         }
@@ -90,70 +90,78 @@ pub(super) fn leave<'a>(
 }
 
 /// Passes each effect that `operation` observes to `into`. Returns false if there are too many to list.
-pub(super) fn meet<'a>(
+pub(super) fn observed_effects<'a>(
     operation: &Operation<'a>,
     objects: &Objects<'a>,
-    into: &mut dyn FnMut(Trace<'a>, Who),
+    into: &mut dyn FnMut(Effect<'a>, Dependency),
 ) -> bool {
     let process = operation.invocation.process;
-    let mut is_all = true;
+    let mut is_complete = true;
     match (operation.op(), operation.ret()) {
         (Op::Cas { key, from, .. }, _) if operation.failure().is_none() => {
-            into(Trace::Value(key, from), Who::Possible);
-            is_all = objects.meet_text(key, from, into);
+            into(Effect::Value(key, from), Dependency::Possible);
+            is_complete = objects.observe_text(key, from, into);
         }
         (Op::Read { key }, Some(Ret::Value(_))) if objects.counters.contains(key) => {
-            into(Trace::Amount(key), Who::Possible);
+            into(Effect::Amount(key), Dependency::Possible);
         }
         (Op::Read { key }, Some(Ret::Value(value))) => {
-            into(Trace::Value(key, value), Who::Possible);
-            is_all = objects.meet_text(key, value, into);
+            into(Effect::Value(key, value), Dependency::Possible);
+            is_complete = objects.observe_text(key, value, into);
         }
         (Op::Enqueue { key, value } | Op::Push { key, value }, _) => {
-            into(Trace::Taken(key, value), Who::Takers);
-            into(Trace::TakenUnknown(key), Who::Takers);
+            into(Effect::Taken(key, value), Dependency::Consumers);
+            into(Effect::TakenUnknown(key), Dependency::Consumers);
         }
         (Op::Dequeue { key } | Op::Pop { key }, Some(Ret::Value(value))) => {
-            into(Trace::Item(key, value), Who::Possible);
+            into(Effect::Item(key, value), Dependency::Possible);
         }
         (Op::Acquire { key, owner }, _) => {
-            into(Trace::Freed(key, owner, client(owner, process)), Who::Next);
+            into(
+                Effect::Freed(key, owner, client(owner, process)),
+                Dependency::Next,
+            );
         }
         (Op::Release { key, owner }, _) => {
-            into(Trace::Held(key, owner, client(owner, process)), Who::Last);
+            into(
+                Effect::Held(key, owner, client(owner, process)),
+                Dependency::Last,
+            );
         }
         (Op::List { key }, Some(Ret::List(items))) => {
             let shown: BTreeSet<i64> = items.iter().copied().collect();
             for item in &shown {
-                into(Trace::Element(key, *item), Who::Possible);
+                into(Effect::Element(key, *item), Dependency::Possible);
             }
             // A missing element was either never added or removed.
             for gone in objects.removed.get(key).into_iter().flatten() {
                 if !shown.contains(gone) {
-                    into(Trace::Removed(key, *gone), Who::IfPossible);
+                    into(Effect::Removed(key, *gone), Dependency::IfPossible);
                 }
             }
         }
         (Op::Poll { key, .. }, Some(Ret::Map(records))) => {
             for (_, value) in &**records {
                 if let Value::Int(value) = value {
-                    into(Trace::Element(key, *value), Who::Possible);
+                    into(Effect::Element(key, *value), Dependency::Possible);
                 }
             }
         }
         (Op::ReadAll { .. }, Some(Ret::Map(entries))) => {
             for (key, value) in &**entries {
-                into(Trace::Value(key, value), Who::Possible);
+                into(Effect::Value(key, value), Dependency::Possible);
             }
         }
         (Op::Txn { ops }, Some(Ret::Txn(seen))) => {
             for (op, seen) in ops.iter().zip(&**seen) {
                 match seen {
                     Seen::Done => {}
-                    Seen::Value(value) => into(Trace::Value(op.key(), value), Who::Possible),
+                    Seen::Value(value) => {
+                        into(Effect::Value(op.key(), value), Dependency::Possible)
+                    }
                     Seen::List(items) => {
                         for item in &**items {
-                            into(Trace::Element(op.key(), *item), Who::Possible);
+                            into(Effect::Element(op.key(), *item), Dependency::Possible);
                         }
                     }
                 }
@@ -161,7 +169,7 @@ pub(super) fn meet<'a>(
         }
         _ => {}
     }
-    is_all
+    is_complete
 }
 
 /// Returns the process as the lock holder if there is no owner: a process then releases its own lock.
@@ -181,7 +189,7 @@ pub(super) struct Objects<'a> {
 }
 
 impl<'a> Objects<'a> {
-    pub fn of(operations: &[Operation<'a>]) -> Self {
+    pub fn new(operations: &[Operation<'a>]) -> Self {
         let mut objects = Self::default();
         let mut added: HashSet<&Key> = HashSet::new();
         let mut read: HashSet<&Key> = HashSet::new();
@@ -213,28 +221,28 @@ impl<'a> Objects<'a> {
     }
 
     /// Reports the effects that may make up a string that was read: its substrings and its prefixes.
-    fn meet_text(
+    fn observe_text(
         &self,
         key: &'a Key,
         read: &'a Value,
-        into: &mut dyn FnMut(Trace<'a>, Who),
+        into: &mut dyn FnMut(Effect<'a>, Dependency),
     ) -> bool {
         let (Value::Text(text), Some(lengths)) = (read, self.texts.get(key)) else {
             return true;
         };
-        if text.len().saturating_mul(lengths.len()) > TEXT_MAX {
+        if text.len().saturating_mul(lengths.len()) > MAX_TEXT_WORK {
             return false;
         }
         for length in lengths.iter().filter(|length| **length > 0) {
             for begin in 0..(text.len() + 1).saturating_sub(*length) {
-                if let Some(piece) = text.get(begin..begin + length) {
-                    into(Trace::Piece(key, piece), Who::Possible);
+                if let Some(substring) = text.get(begin..begin + length) {
+                    into(Effect::Suffix(key, substring), Dependency::Possible);
                 }
             }
         }
         for end in 0..text.len() {
-            if let Some(beginning) = text.get(..end) {
-                into(Trace::Beginning(key, beginning), Who::Possible);
+            if let Some(prefix) = text.get(..end) {
+                into(Effect::WholeString(key, prefix), Dependency::Possible);
             }
         }
         true

@@ -7,10 +7,10 @@ use crate::{Event, History, Validity};
 use std::time::{Duration, Instant};
 
 /// An `unknown` verdict that took longer than this is a timeout, not a history with nothing to check.
-const GIVEN_UP: Duration = Duration::from_millis(500);
+const TIMEOUT_THRESHOLD: Duration = Duration::from_millis(500);
 
 /// Checks candidate histories until a deadline.
-pub(super) struct Judge<'j> {
+pub(super) struct Oracle<'j> {
     judge: &'j dyn Fn(&History) -> Validity,
     deadline: Instant,
     pub judged: u64,
@@ -18,7 +18,7 @@ pub(super) struct Judge<'j> {
     pub given_up: u64,
 }
 
-impl<'j> Judge<'j> {
+impl<'j> Oracle<'j> {
     pub fn new(judge: &'j dyn Fn(&History) -> Validity, deadline: Instant) -> Self {
         Self {
             judge,
@@ -28,23 +28,23 @@ impl<'j> Judge<'j> {
         }
     }
 
-    pub fn is_late(&self) -> bool {
+    pub fn is_past_deadline(&self) -> bool {
         Instant::now() > self.deadline
     }
 
     pub fn is_invalid(&mut self, history: &History) -> bool {
         // A history without a successful operation cannot be invalid.
         let succeeded = |event: &Event| matches!(event.phase, crate::Phase::Ok(_));
-        if self.is_late() || !history.events.iter().any(succeeded) {
+        if self.is_past_deadline() || !history.events.iter().any(succeeded) {
             return false;
         }
         self.judged += 1;
-        let asked = Instant::now();
-        let answer = (self.judge)(history);
-        if answer == Validity::Unknown && asked.elapsed() > GIVEN_UP {
+        let started = Instant::now();
+        let validity = (self.judge)(history);
+        if validity == Validity::Unknown && started.elapsed() > TIMEOUT_THRESHOLD {
             self.given_up += 1;
         }
-        answer == Validity::Invalid
+        validity == Validity::Invalid
     }
 }
 
@@ -73,7 +73,7 @@ pub(super) fn history_of<'o, 'h: 'o>(
 }
 
 /// A subset of the operations of a history.
-pub(super) struct Part<'h> {
+pub(super) struct Subhistory<'h> {
     pub whole: &'h History,
     /// The operations, in invocation order.
     pub operations: Vec<Operation<'h>>,
@@ -84,7 +84,7 @@ pub(super) struct Part<'h> {
     pub cut: usize,
 }
 
-impl Part<'_> {
+impl Subhistory<'_> {
     pub fn history(&self, kept: &[bool]) -> History {
         let operations = self.operations.iter().zip(kept);
         let kept = operations.filter_map(|(operation, kept)| kept.then_some(operation));
@@ -93,7 +93,7 @@ impl Part<'_> {
 
     /// Truncates the subhistory to its shortest invalid prefix. This assumes a safety property: every extension of an
     /// invalid prefix is invalid.
-    pub fn cut_off(&mut self, judge: &mut Judge<'_>) {
+    pub fn truncate(&mut self, judge: &mut Oracle<'_>) {
         let ends = completions(&self.operations).into_iter();
         let ends: Vec<usize> = ends.map(|(end, _)| end).collect();
         let all = vec![true; self.operations.len()];
@@ -101,7 +101,7 @@ impl Part<'_> {
         let others = &ends[..ends.len().saturating_sub(1)];
         let bad = others.partition_point(|end| {
             self.cut = end + 1;
-            judge.is_late() || !judge.is_invalid(&self.history(&all))
+            judge.is_past_deadline() || !judge.is_invalid(&self.history(&all))
         });
         // Do not set a cut that removes no completion.
         self.cut = match ends.get(bad) {
@@ -114,53 +114,53 @@ impl Part<'_> {
     ///
     /// If a subhistory is legal without some operation, so is every smaller subhistory without it. That operation and
     /// its dependencies are therefore pinned and never tested again.
-    pub fn reduce(&self, kept: &mut Vec<bool>, judge: &mut Judge<'_>) -> bool {
+    pub fn reduce(&self, kept: &mut Vec<bool>, judge: &mut Oracle<'_>) -> bool {
         let given_up = judge.given_up;
-        let mut stays = vec![false; kept.len()];
+        let mut pinned = vec![false; kept.len()];
         let is_named = |at: &usize| self.named[*at];
         let mut order: Vec<usize> = (0..kept.len()).filter(|at| kept[*at]).collect();
         // Try operations with many dependencies first: pinning one pins all of its dependencies.
-        let mut leaders: Vec<usize> = order.clone();
-        leaders.sort_by_key(|at| std::cmp::Reverse(self.requirements.count(*at)));
-        leaders.truncate(LEADERS_MAX);
-        let named = order.iter().copied().filter(is_named).take(LEADERS_MAX);
+        let mut most_dependent: Vec<usize> = order.clone();
+        most_dependent.sort_by_key(|at| std::cmp::Reverse(self.requirements.count(*at)));
+        most_dependent.truncate(MAX_TRIED_FIRST);
+        let named = order.iter().copied().filter(is_named).take(MAX_TRIED_FIRST);
         for at in named
-            .chain(leaders)
+            .chain(most_dependent)
             .filter(|at| kept[*at])
             .collect::<Vec<usize>>()
         {
-            if judge.is_late() {
+            if judge.is_past_deadline() {
                 return false;
             }
-            match self.without(kept, &[at], &stays, judge) {
-                None => self.fix(at, kept, &mut stays),
-                Some(less) if !self.named[at] => *kept = less,
+            match self.without(kept, &[at], &pinned, judge) {
+                None => self.pin(at, kept, &mut pinned),
+                Some(remaining) if !self.named[at] => *kept = remaining,
                 Some(_) => {}
             }
         }
         order.retain(|at| kept[*at]);
         // Remove the operations that the verdict mentions last, so that the result matches its reason.
         order.sort_by_key(|at| self.named[*at]);
-        order.retain(|at| !stays[*at]);
-        let mut piece = order.len().div_ceil(2).max(1);
+        order.retain(|at| !pinned[*at]);
+        let mut chunk_size = order.len().div_ceil(2).max(1);
         while !order.is_empty() {
             let mut start = 0;
             while start < order.len() {
-                if judge.is_late() {
+                if judge.is_past_deadline() {
                     return false;
                 }
-                let end = order.len().min(start + piece);
-                if let Some(less) = self.without(kept, &order[start..end], &stays, judge) {
-                    *kept = less;
+                let end = order.len().min(start + chunk_size);
+                if let Some(remaining) = self.without(kept, &order[start..end], &pinned, judge) {
+                    *kept = remaining;
                     order.retain(|at| kept[*at]);
-                } else if piece == 1 {
-                    self.fix(order[start], kept, &mut stays);
-                    order.retain(|at| !stays[*at]);
+                } else if chunk_size == 1 {
+                    self.pin(order[start], kept, &mut pinned);
+                    order.retain(|at| !pinned[*at]);
                 } else {
                     start = end;
                 }
             }
-            piece = (piece / 2).max(1);
+            chunk_size = (chunk_size / 2).max(1);
         }
         judge.given_up == given_up
     }
@@ -170,28 +170,31 @@ impl Part<'_> {
         &self,
         kept: &[bool],
         gone: &[usize],
-        stays: &[bool],
-        judge: &mut Judge<'_>,
+        pinned: &[bool],
+        judge: &mut Oracle<'_>,
     ) -> Option<Vec<bool>> {
-        let mut less = kept.to_vec();
+        let mut remaining = kept.to_vec();
         for at in gone {
-            less[*at] = false;
+            remaining[*at] = false;
         }
-        self.requirements.close(&mut less);
-        let lacks = less.iter().zip(stays).any(|(less, stays)| *stays && !less);
-        (!lacks && judge.is_invalid(&self.history(&less))).then_some(less)
+        self.requirements.close(&mut remaining);
+        let lacks = remaining
+            .iter()
+            .zip(pinned)
+            .any(|(remaining, pinned)| *pinned && !remaining);
+        (!lacks && judge.is_invalid(&self.history(&remaining))).then_some(remaining)
     }
 
     /// Marks an operation and its dependencies as impossible to remove.
-    fn fix(&self, at: usize, kept: &[bool], stays: &mut [bool]) {
+    fn pin(&self, at: usize, kept: &[bool], pinned: &mut [bool]) {
         let mut fixed = vec![false; kept.len()];
         fixed[at] = true;
         self.requirements.open(&mut fixed, kept);
-        for (stays, fixed) in stays.iter_mut().zip(fixed) {
-            *stays |= fixed;
+        for (pinned, fixed) in pinned.iter_mut().zip(fixed) {
+            *pinned |= fixed;
         }
     }
 }
 
 /// How many of the mentioned operations, and of those with the most dependencies, are tried individually first.
-const LEADERS_MAX: usize = 8;
+const MAX_TRIED_FIRST: usize = 8;

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 /// A history under construction, whose events are one millisecond apart.
 #[derive(Default)]
-struct Scene {
+struct HistoryBuilder {
     history: History,
     open: BTreeMap<u64, Op>,
 }
 
-impl Scene {
+impl HistoryBuilder {
     fn invoke(&mut self, process: u64, op: Op) {
         self.open.insert(process, op.clone());
         self.event(process, Phase::Invoke, op);
@@ -38,30 +38,30 @@ impl Scene {
 
 /// An object, possibly buggy, that the simulated clients use.
 pub trait Object {
-    fn ask(&mut self, rng: &mut Pcg64) -> Op;
+    fn next_op(&mut self, rng: &mut Pcg64) -> Op;
     /// Applies the operation and returns its result.
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret;
 }
 
 /// Simulates up to four concurrent clients that make `operations` calls in total. An operation takes effect at its
 /// invocation or at its completion. Failed operations usually have no effect.
-pub fn play(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> History {
+pub fn simulate(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> History {
     const CLIENTS: u64 = 4;
-    let mut scene = Scene::default();
+    let mut builder = HistoryBuilder::default();
     let mut processes: Vec<u64> = (0..CLIENTS).collect();
     let mut early: BTreeMap<u64, Ret> = BTreeMap::new();
     let mut asked = 0;
-    while asked < operations || !scene.open.is_empty() {
+    while asked < operations || !builder.open.is_empty() {
         let at = rng.random_range(0..processes.len());
         let process = processes[at];
-        let Some(op) = scene.open.get(&process).cloned() else {
+        let Some(op) = builder.open.get(&process).cloned() else {
             if asked < operations {
                 asked += 1;
-                let op = object.ask(rng);
+                let op = object.next_op(rng);
                 if rng.random_bool(0.5) {
                     early.insert(process, object.apply(&op, rng));
                 }
-                scene.invoke(process, op);
+                builder.invoke(process, op);
             }
             continue;
         };
@@ -77,9 +77,9 @@ pub fn play(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> Hist
             }
             _ => Phase::Ok(effect.unwrap_or_else(|| object.apply(&op, rng))),
         };
-        scene.complete(process, phase);
+        builder.complete(process, phase);
     }
-    scene.history
+    builder.history
 }
 
 /// Returns the operations of a well-formed history.
