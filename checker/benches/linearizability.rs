@@ -1,11 +1,12 @@
-//! Measures the linearizability check: `cargo bench -p checker --bench linearizability [CASE]...`
+//! Benchmarks the linearizability check: `cargo bench -p checker --bench linearizability [CASE]...`
 //!
-//! Each case is a history made in memory, checked several times; the least time counts. The peak of
-//! memory is that of the whole process so far, so for the memory of one case name it alone. `growth`
-//! shows how time grows with the length of a history, and is measured only if named.
+//! Each case generates a history in memory, checks it several times, and reports the minimum time. Peak memory covers
+//! the whole process so far, so run a case alone to measure its memory. The `growth` case shows how time scales with
+//! the length of a history, and runs only if it is named.
 //!
-//! `model=MODEL FILE...` measures histories in files instead: path, verdict and least nanoseconds of each,
-//! parsed beforehand, in a form to be joined with what a peer needs for the same files.
+//! `model=MODEL FILE...` benchmarks history files instead. For each file it prints the path, the verdict and the
+//! minimum time in nanoseconds, excluding parsing. The output can be joined with the timings of another checker on the
+//! same files.
 
 mod histories;
 
@@ -35,13 +36,13 @@ fn main() {
         .skip(1)
         .filter(|argument| !argument.starts_with('-'))
         .collect();
-    if let Some((model, files)) = of_files(&wanted) {
+    if let Some((model, files)) = parse_file_arguments(&wanted) {
         return recorded(model, files);
     }
     let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|part| name.contains(part));
     println!(
         "{:<28} {:>10} {:>9} {:>11} {:>11} {:>9}",
-        "case", "operations", "verdict", "least time", "mean CPU", "peak"
+        "case", "operations", "verdict", "min time", "mean CPU", "peak"
     );
     for (name, shape, planted) in cases() {
         if is_wanted(name) {
@@ -62,8 +63,8 @@ fn main() {
     }
 }
 
-/// The model and the files that the arguments ask for.
-fn of_files(arguments: &[String]) -> Option<(&str, &[String])> {
+/// Parses arguments of the form `model=MODEL FILE...`.
+fn parse_file_arguments(arguments: &[String]) -> Option<(&str, &[String])> {
     let (first, files) = arguments.split_first()?;
     Some((first.strip_prefix("model=")?, files))
 }
@@ -74,24 +75,24 @@ fn recorded(model: &str, files: &[String]) {
         let history = read.unwrap_or_else(|error| panic!("{error}")).history;
         let mut checkers = checker::checkers_for(model).unwrap_or_else(|error| panic!("{error}"));
         checkers.retain(|checker| checker.name() != "stats");
-        let judge = || {
+        let check_all = || {
             checkers
                 .iter()
                 .map(|checker| checker.decide(&history, BUDGET))
         };
-        let mut least = Duration::MAX;
+        let mut min_time = Duration::MAX;
         let mut worst = None;
         let begun = Instant::now();
         for _ in 0..100 {
             let started = Instant::now();
-            worst = judge().max();
-            least = least.min(started.elapsed());
+            worst = check_all().max();
+            min_time = min_time.min(started.elapsed());
             if begun.elapsed() > Duration::from_secs(2) {
                 break;
             }
         }
         let verdict = worst.map_or_else(|| "nothing".to_owned(), |validity| validity.to_string());
-        println!("{path}\t{verdict}\t{}", least.as_nanos());
+        println!("{path}\t{verdict}\t{}", min_time.as_nanos());
     }
 }
 
@@ -170,8 +171,8 @@ fn cases() -> Vec<(&'static str, Shape, bool)> {
     ]
 }
 
-/// How time grows with the length of a history, for some families; the last column stays about level
-/// where it grows as n log n.
+/// Shows how time scales with the length of a history, for several cases. The last column stays roughly constant if the
+/// time is O(n log n).
 fn growth() {
     println!(
         "{:<28} {:>10} {:>11} {:>12}",
@@ -201,7 +202,7 @@ fn growth() {
 }
 
 struct Time {
-    least: Duration,
+    min_time: Duration,
     cpu: Duration,
 }
 
@@ -211,7 +212,7 @@ fn offline(name: &str, shape: Shape, planted: bool) {
         "{name:<28} {:>10} {:>9} {:>8.2} ms {:>8.2} ms {:>5} MiB",
         shape.operations,
         validity.to_string(),
-        time.least.as_secs_f64() * 1e3,
+        time.min_time.as_secs_f64() * 1e3,
         time.cpu.as_secs_f64() * 1e3,
         peak_mib(),
     );
@@ -221,7 +222,7 @@ fn measure(shape: Shape, planted: bool) -> (Validity, Time) {
     let mut history = history(shape);
     let checker = Linearizable::cas_register();
     if planted {
-        // Where values repeat, a stale read may be legal by chance.
+        // When values repeat, a stale read may be legal by chance.
         let is_violation = |history: &History| {
             let budget = Budget {
                 time: Duration::from_secs(1),
@@ -231,12 +232,12 @@ fn measure(shape: Shape, planted: bool) -> (Validity, Time) {
         };
         let part = match shape.crashed {
             0 => 0.9,
-            // Later, operations of unknown outcome explain anything.
+            // Later in the history, the accumulated indeterminate operations can explain any read.
             _ => 0.1,
         };
         assert!(plant(&mut history, part, is_violation), "no violation");
     }
-    let mut least = Duration::MAX;
+    let mut min_time = Duration::MAX;
     let mut validity = Validity::Unknown;
     let begun = Instant::now();
     let cpu_before = cpu();
@@ -245,19 +246,19 @@ fn measure(shape: Shape, planted: bool) -> (Validity, Time) {
         turns += 1;
         let started = Instant::now();
         validity = checker.decide(&history, BUDGET);
-        least = least.min(started.elapsed());
+        min_time = min_time.min(started.elapsed());
         if begun.elapsed() > Duration::from_secs(10) {
             break;
         }
     }
     let time = Time {
-        least,
+        min_time,
         cpu: (cpu() - cpu_before) / turns,
     };
     (validity, time)
 }
 
-/// Feeds an online judgement as fast as it takes events in.
+/// Feeds events to the online checker as fast as it accepts them.
 fn online(shape: Shape) {
     let mut online = Linearizable::cas_register().online(Budget {
         time: Duration::from_secs(3_600),
@@ -278,7 +279,7 @@ fn online(shape: Shape) {
         spent.1 += cpu() - cpu_before;
         if done % 2_000_000 == 0 && done > 0 || some.is_empty() {
             println!(
-                "online: {} operations, {:.0} a second, {:.0} a second of CPU, at most {held} held, peak {} MiB",
+                "online: {} operations, {:.0} per second, {:.0} per CPU second, at most {held} buffered, peak {} MiB",
                 done / 2,
                 done as f64 / 2.0 / spent.0.as_secs_f64(),
                 done as f64 / 2.0 / spent.1.as_secs_f64(),
@@ -300,8 +301,8 @@ fn online(shape: Shape) {
     );
 }
 
-/// Time that all threads of this process have computed, to a hundredth of a second, where the system
-/// tells: on a busy machine it says more than the clock.
+/// Returns the CPU time of all threads of this process, with a resolution of 10 ms, or zero if it is unavailable. On a
+/// busy machine it is more reliable than wall-clock time.
 fn cpu() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(')').next().unwrap_or_default();
@@ -310,7 +311,7 @@ fn cpu() -> Duration {
     Duration::from_millis(10 * ticks)
 }
 
-/// The most memory that this process ever held, where the system tells.
+/// Returns the peak resident memory of this process, or zero if it is unavailable.
 fn peak_mib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

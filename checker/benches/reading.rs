@@ -1,8 +1,7 @@
-//! Measures how fast histories are read: `cargo bench -p checker --bench reading [CASE]...`
+//! Benchmarks history parsing: `cargo bench -p checker --bench reading [CASE]...`
 //!
-//! Each file is made in memory and read several times; the least time counts, on the clock and of the
-//! processor: on a machine that others use as well, the second is the one to go by. An operation is an
-//! invocation and its completion.
+//! Each file is generated in memory and parsed several times. The minimum wall-clock time and CPU time are reported; on
+//! a shared machine, rely on the CPU time. An operation is an invocation together with its completion.
 
 use checker::formats::{self, Options};
 use checker::generate::{History, Kind};
@@ -22,7 +21,7 @@ fn main() {
         .collect();
     println!(
         "{:<24} {:>9} {:>12} {:>10} {:>13} {:>14}",
-        "case", "MB", "bytes an op", "on clock", "of processor", "operations/s"
+        "case", "MB", "bytes/op", "wall time", "CPU time", "operations/s"
     );
     for (name, model) in [
         ("cas-register", Kind::CasRegister),
@@ -34,8 +33,10 @@ fn main() {
         }
         let text = text(model);
         let mut frames = Frames::new(Vec::new());
-        frames.write_all(&text).expect("a Vec takes all bytes");
-        let compressed = frames.into_inner().expect("a Vec takes all bytes");
+        frames
+            .write_all(&text)
+            .expect("writing to a Vec cannot fail");
+        let compressed = frames.into_inner().expect("writing to a Vec cannot fail");
         row(name, &text);
         row(&format!("{name} + zstd"), &compressed);
     }
@@ -51,23 +52,25 @@ fn text(model: Kind) -> Vec<u8> {
         crashed: 0.01,
         ..History::default()
     };
-    let mut writer = Writer::new(Vec::new(), &wanted.header()).expect("a Vec takes all bytes");
+    let mut writer =
+        Writer::new(Vec::new(), &wanted.header()).expect("writing to a Vec cannot fail");
     wanted
-        .stream(|event| writer.append(&event).expect("a Vec takes all bytes"))
-        .expect("there are such histories");
-    writer.into_inner().expect("a Vec takes all bytes")
+        .stream(|event| writer.append(&event).expect("writing to a Vec cannot fail"))
+        .expect("the parameters are valid");
+    writer.into_inner().expect("writing to a Vec cannot fail")
 }
 
 fn row(name: &str, file: &[u8]) {
-    let mut least = f64::MAX;
-    let mut of_processor = f64::MAX;
+    let mut min_time = f64::MAX;
+    let mut min_cpu = f64::MAX;
     for _ in 0..ROUNDS {
         let started = Instant::now();
-        let used = processor_seconds();
-        let reading = formats::read(file, name, Options::default()).expect("we wrote it");
-        least = least.min(started.elapsed().as_secs_f64());
-        if let (Some(before), Some(after)) = (used, processor_seconds()) {
-            of_processor = of_processor.min(after - before);
+        let used = cpu_seconds();
+        let reading =
+            formats::read(file, name, Options::default()).expect("the file is well-formed");
+        min_time = min_time.min(started.elapsed().as_secs_f64());
+        if let (Some(before), Some(after)) = (used, cpu_seconds()) {
+            min_cpu = min_cpu.min(after - before);
         }
         assert!(reading.history.events.len() >= OPERATIONS);
     }
@@ -75,15 +78,15 @@ fn row(name: &str, file: &[u8]) {
         "{name:<24} {:>9.1} {:>12.1} {:>7.0} ms {:>10.0} ms {:>14.0}",
         file.len() as f64 / 1e6,
         file.len() as f64 / OPERATIONS as f64,
-        least * 1e3,
-        of_processor * 1e3,
-        OPERATIONS as f64 / of_processor.min(least)
+        min_time * 1e3,
+        min_cpu * 1e3,
+        OPERATIONS as f64 / min_cpu.min(min_time)
     );
 }
 
-/// What this thread has used so far, where the system tells.
-fn processor_seconds() -> Option<f64> {
-    let told = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-    let nanoseconds: f64 = told.split_whitespace().next()?.parse().ok()?;
+/// Returns the CPU time of this thread in seconds, if it is available.
+fn cpu_seconds() -> Option<f64> {
+    let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    let nanoseconds: f64 = schedstat.split_whitespace().next()?.parse().ok()?;
     Some(nanoseconds / 1e9)
 }

@@ -103,7 +103,7 @@ fn a_violation_is_detected_before_the_history_ends() {
     assert!(
         verdict
             .reason
-            .contains("can't be put into any order with what came before"),
+            .contains("is not allowed by any order of the preceding operations"),
         "{}",
         verdict.reason
     );
@@ -154,7 +154,7 @@ fn malformed_histories_are_rejected() {
     assert_eq!(verdict.valid, Validity::Unknown);
     assert_eq!(
         verdict.reason,
-        "not a history: process 1 completes what it did not invoke (index 0)"
+        "not a history: process 1 completes an operation that it did not invoke (index 0)"
     );
 }
 

@@ -44,7 +44,7 @@ impl Checker for ConvergentCounter {
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        crate::model::of_counters(op)
+        crate::model::is_counter_op(op)
     }
 
     fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
@@ -106,7 +106,7 @@ fn counters<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Counter<'a
         let (Op::Add { key, .. } | Op::Read { key }) = operation.op() else {
             continue;
         };
-        if others.contains(key) || !crate::model::of_counters(operation.op()) {
+        if others.contains(key) || !crate::model::is_counter_op(operation.op()) {
             continue;
         }
         let counter = counters.entry(key).or_default();

@@ -52,7 +52,7 @@ impl Checker for CounterBounds {
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        crate::model::of_counters(op)
+        crate::model::is_counter_op(op)
     }
 
     fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {

@@ -1,4 +1,4 @@
-//! Histories of an atomic store, made in memory for measurements and long tests.
+//! Generates histories of an atomic store in memory, for benchmarks and long tests.
 
 use checker::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 use rand::{RngExt, SeedableRng};
@@ -10,16 +10,16 @@ pub struct Shape {
     pub operations: usize,
     pub processes: usize,
     pub keys: i64,
-    /// Values that are written; `None`: each is new.
+    /// Number of distinct values to write. `None` makes every value unique.
     pub values: Option<i64>,
-    /// Of 100 operations.
+    /// Percentage of CAS operations.
     pub cas: u32,
-    /// Of 1,000 operations: those whose outcome stays unknown.
+    /// Number of indeterminate operations per 1,000.
     pub crashed: u32,
     pub seed: u64,
 }
 
-/// Events as a store that is one object would give them, one after the other.
+/// An iterator over the events of a linearizable store.
 pub struct Events {
     shape: Shape,
     rng: Pcg64,
@@ -68,9 +68,10 @@ impl Events {
     fn op(&mut self, number: i64) -> Op {
         let key = Key::Int(number);
         if self.rng.random_range(0..100) < self.shape.cas {
-            let from = match self.rng.random_bool(0.7) {
-                true => self.held.get(&number).cloned().unwrap_or(Value::Nil),
-                false => self.value(),
+            let from = if self.rng.random_bool(0.7) {
+                self.held.get(&number).cloned().unwrap_or(Value::Nil)
+            } else {
+                self.value()
             };
             let to = self.value();
             Op::Cas { key, from, to }
@@ -94,7 +95,7 @@ impl Events {
         }
     }
 
-    /// Lets an operation take effect.
+    /// Applies a pending operation to the store.
     fn take_effect(&mut self, at: usize) {
         let Open { op, key, .. } = &self.open[at];
         let held = self.held.entry(*key).or_insert(Value::Nil);
@@ -161,7 +162,7 @@ impl Iterator for Events {
     }
 }
 
-/// A whole history.
+/// Generates a complete history.
 pub fn history(shape: Shape) -> History {
     History {
         events: Events::new(shape).collect(),
@@ -169,11 +170,11 @@ pub fn history(shape: Shape) -> History {
     }
 }
 
-/// Makes a read late in the history give something else than it did, or several where one will not do,
-/// such that `is_violation`. False if there are no such reads.
+/// Changes the result of a read, or of several if necessary, until `is_violation` holds. Only reads after the fraction
+/// `part` of the history are changed. Returns false if no change causes a violation.
 pub fn plant(history: &mut History, part: f64, is_violation: impl Fn(&History) -> bool) -> bool {
     let from = (history.events.len() as f64 * part) as usize;
-    // What was written before, the newest far from here first.
+    // Use recently written values as the wrong results.
     let mut candidates: Vec<Value> = history.events[..from]
         .iter()
         .rev()
@@ -198,7 +199,7 @@ pub fn plant(history: &mut History, part: f64, is_violation: impl Fn(&History) -
         }
         history.events[at].phase = Phase::Ok(Ret::Value(seen));
     }
-    // Operations of unknown outcome explain much: as many reads are changed as it takes.
+    // Indeterminate operations can explain a single wrong read, so change as many reads as necessary.
     for at in from..history.events.len() {
         let Phase::Ok(Ret::Value(seen)) = &history.events[at].phase else {
             continue;

@@ -1,4 +1,4 @@
-//! Long histories of the models that have a search of their own.
+//! Tests on long histories for the models that have their own heuristic search.
 
 use checker::generate::{self, Kind, Planted};
 use checker::{Budget, Event, History, Key, Mop, Op, Validity, Verdict, checkers_for};

@@ -1,15 +1,15 @@
-//! Every model: the checkers against the definition, on small histories that are often wrong, and on
-//! larger ones with planted violations.
+//! Tests the checkers of every model against the definitions, on small randomly corrupted histories and on larger ones
+//! with planted violations.
 
 #[path = "../cases/mod.rs"]
 mod cases;
+mod corrupt;
 #[path = "../../../judge/src/linearizability/tests/definition.rs"]
 mod definition;
 mod long;
 #[path = "../notation/mod.rs"]
 mod notation;
 mod objects;
-mod spoil;
 mod weak;
 
 use checker::history::Operation;

@@ -1,7 +1,7 @@
-//! Linearizability by every model.
+//! Tests the linearizability check for every model.
 
+use crate::corrupt;
 use crate::definition::linearizable;
-use crate::spoil;
 use checker::explain::verify;
 use checker::generate::{self, Kind};
 use checker::history::Operation;
@@ -13,13 +13,13 @@ use rand::SeedableRng;
 use rand_pcg::Pcg64;
 use std::time::Duration;
 
-/// Small histories for each model, and for each kind of values.
+/// Number of small histories for each model and each value setting.
 const CASES: u64 = 1_200;
 
-/// Larger ones for each model.
+/// Number of larger histories for each model.
 const LARGER: u64 = 100;
 
-/// The models that have an initial state and steps, with the number of values: 0 for new ones only.
+/// The sequential models, each with two settings for the number of distinct values. 0 makes every value unique.
 const MODELS: [(Kind, [usize; 2]); 12] = [
     (Kind::CasRegister, [0, 2]),
     (Kind::KeyValue, [0, 2]),
@@ -35,7 +35,7 @@ const MODELS: [(Kind, [usize; 2]); 12] = [
     (Kind::Register, [0, 3]),
 ];
 
-/// A model of which only the steps are known: what is left is the search in its plainest form.
+/// Exposes only a model's `step`, which disables all model-specific optimizations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Opaque<M>(M);
 
@@ -49,7 +49,7 @@ impl<M: Model> Model for Opaque<M> {
     }
 }
 
-/// The same with what is known of values, but without a decider.
+/// Exposes a model's `step` and footprints, but not its decision procedure.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Searched<M>(M);
 
@@ -75,13 +75,13 @@ impl<M: Model> Model for Searched<M> {
     }
 }
 
-/// Says why the order is no linearization.
+/// Panics with the reason if `order` is not a linearization.
 fn assert_witness<M: Model>(initial: &M, operations: &[Operation<'_>], order: &[usize]) {
     verify::linearization(initial, operations, order)
         .unwrap_or_else(|flaw| panic!("{order:?}: {flaw}"));
 }
 
-/// Compares all ways to judge a model with the definition.
+/// Compares every way of checking a model with the definition.
 struct Compare {
     kind: Kind,
     values: usize,
@@ -94,7 +94,7 @@ impl model::Visitor for Compare {
         let (mut good, mut bad, mut decided) = (0, 0, 0);
         for seed in 0..crate::cases::cases(CASES) {
             let mut rng = Pcg64::seed_from_u64(seed);
-            let history = spoil::small(self.kind, self.values, seed, &mut rng);
+            let history = corrupt::small(self.kind, self.values, seed, &mut rng);
             let operations = history.operations().unwrap();
             let truth = linearizable(&initial, &operations);
             let succeeded = operations.iter().any(|operation| operation.is_ok());
@@ -112,7 +112,7 @@ impl model::Visitor for Compare {
                 let verdict = checker.check(&history, Budget::default());
                 assert_eq!(
                     verdict.valid, expected,
-                    "{} seed {seed} way {at}: {} {:#?}",
+                    "{} seed {seed} checker {at}: {} {:#?}",
                     self.kind, verdict.reason, history.events
                 );
             }
@@ -123,16 +123,13 @@ impl model::Visitor for Compare {
                     Decision::NotLinearizable => assert!(!truth),
                 }
             }
-            match truth {
-                true => good += 1,
-                false => bad += 1,
-            }
+            if truth { good += 1 } else { bad += 1 }
         }
         println!(
             "{} with {} values: {good} good, {bad} bad, {decided} decided",
             self.kind, self.values
         );
-        // Both must occur, or the comparison shows little.
+        // The comparison is meaningful only if both outcomes occur.
         assert!(
             good > CASES / 20 && bad > CASES / 20,
             "{}: {good} good, {bad} bad",
@@ -142,13 +139,16 @@ impl model::Visitor for Compare {
             self.kind,
             Kind::Counter | Kind::Set | Kind::FifoQueue | Kind::Log
         );
-        let premise = self.values == usize::from(self.kind == Kind::Counter);
-        assert!(!(special && premise) || decided > CASES / 2, "{decided}");
+        let has_precondition = self.values == usize::from(self.kind == Kind::Counter);
+        assert!(
+            !(special && has_precondition) || decided > CASES / 2,
+            "{decided}"
+        );
     }
 }
 
 #[test]
-fn every_model_is_judged_as_defined() {
+fn every_model_matches_the_definition() {
     for (kind, values) in MODELS {
         for values in values {
             let argument = match kind {
@@ -156,13 +156,12 @@ fn every_model_is_judged_as_defined() {
                 _ => None,
             };
             let compare = Compare { kind, values };
-            model::with(kind.name(), argument, compare).expect("there is such a model");
+            model::with(kind.name(), argument, compare).expect("the model exists");
         }
     }
 }
 
-/// Compares what is known of a model with the search in its plainest form, where the definition would take
-/// too long.
+/// Compares the optimized check with the plain search, on histories too large for the brute-force definition.
 struct CompareLarger {
     kind: Kind,
     values: usize,
@@ -183,7 +182,7 @@ impl model::Visitor for CompareLarger {
                 ..medium(self.kind, self.values, seed)
             };
             let mut history = wanted.generate().unwrap();
-            spoil::spoil(&mut history, &mut rng);
+            corrupt::corrupt(&mut history, &mut rng);
             let known = Linearizable::new(initial.clone(), owns);
             let plain = Linearizable::new(Opaque(initial.clone()), owns);
             let budget = Budget {
@@ -214,14 +213,14 @@ impl model::Visitor for CompareLarger {
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
-fn slow_larger_histories_are_judged_alike_by_all_that_is_known_and_by_steps_alone() {
+fn slow_optimized_and_plain_searches_agree_on_larger_histories() {
     for (kind, [values, _]) in MODELS {
         let argument = match kind {
             Kind::Semaphore(_) => Some("2"),
             _ => None,
         };
         let compare = CompareLarger { kind, values };
-        model::with(kind.name(), argument, compare).expect("there is such a model");
+        model::with(kind.name(), argument, compare).expect("the model exists");
     }
 }
 
@@ -238,16 +237,16 @@ fn medium(kind: Kind, values: usize, seed: u64) -> generate::History {
     }
 }
 
-fn judge(kind: Kind, history: &History) -> checker::Verdict {
+fn check_history(kind: Kind, history: &History) -> checker::Verdict {
     let checkers = checkers_for(&kind.to_string()).unwrap();
     checkers
         .last()
-        .expect("at least the statistics")
+        .expect("every model has a checker")
         .check(history, Budget::default())
 }
 
-/// All that can be made up and that there is a checker for, with two numbers of values.
-fn judged() -> Vec<(Kind, [usize; 2])> {
+/// Returns every kind that can be both generated and checked, with two settings for the number of distinct values.
+fn checkable_kinds() -> Vec<(Kind, [usize; 2])> {
     let known = |kind: &Kind| checkers_for(&kind.to_string()).is_ok();
     let all = Kind::ALL.into_iter().filter(known);
     all.map(|kind| {
@@ -258,18 +257,18 @@ fn judged() -> Vec<(Kind, [usize; 2])> {
 }
 
 #[test]
-fn generated_histories_are_right() {
-    for (kind, values) in judged() {
+fn generated_histories_are_valid() {
+    for (kind, values) in checkable_kinds() {
         for seed in 0..20 {
             let wanted = medium(kind, values[seed as usize % 2], seed);
-            let verdict = judge(kind, &wanted.generate().unwrap());
+            let verdict = check_history(kind, &wanted.generate().unwrap());
             assert_eq!(
                 verdict.valid,
                 Validity::Valid,
                 "{wanted:?}: {}",
                 verdict.reason
             );
-            // What is linearizable has its order held against the definition once more.
+            // Every linearization must have been verified against the definition.
             if MODELS.iter().any(|(model, _)| *model == kind) {
                 let detail = |name: &str| verdict.details.get(name);
                 assert_ne!(detail("confirmed"), None, "{wanted:?}");
@@ -281,14 +280,14 @@ fn generated_histories_are_right() {
 
 #[test]
 fn planted_violations_are_found() {
-    for (kind, values) in judged() {
+    for (kind, values) in checkable_kinds() {
         for planted in kind.plantable() {
             for seed in 0..8 {
                 let wanted = generate::History {
                     planted: Some(*planted),
                     ..medium(kind, values[seed as usize % 2], seed)
                 };
-                let verdict = judge(kind, &wanted.generate().unwrap());
+                let verdict = check_history(kind, &wanted.generate().unwrap());
                 assert_eq!(
                     verdict.valid,
                     Validity::Invalid,

@@ -1,8 +1,8 @@
-//! The weaker models against their definitions.
+//! Tests the weaker consistency models against their definitions.
 
+use crate::corrupt;
 use crate::definition::ordered;
 use crate::notation;
-use crate::spoil;
 use checker::generate::Kind;
 use checker::history::Operation;
 use checker::model::{self, Model, Register};
@@ -18,14 +18,16 @@ fn cases() -> u64 {
 }
 
 fn expected(truth: bool, operations: &[Operation<'_>]) -> Validity {
-    match operations.iter().any(|operation| operation.is_ok()) {
-        false => Validity::Unknown,
-        true if truth => Validity::Valid,
-        true => Validity::Invalid,
+    if !operations.iter().any(|operation| operation.is_ok()) {
+        Validity::Unknown
+    } else if truth {
+        Validity::Valid
+    } else {
+        Validity::Invalid
     }
 }
 
-/// Moves whole operations in time, each process keeping its order.
+/// Shifts events in time while preserving the order within each process.
 fn shift(history: &mut History, rng: &mut Pcg64) {
     for _ in 0..rng.random_range(0..30) {
         let at = rng.random_range(0..history.events.len() - 1);
@@ -39,7 +41,7 @@ fn shift(history: &mut History, rng: &mut Pcg64) {
     }
 }
 
-/// Both weaker models that are made of another one.
+/// Compares sequential consistency and bounded staleness, which both wrap a sequential model, with their definitions.
 struct Compare {
     kind: Kind,
     values: usize,
@@ -52,19 +54,20 @@ impl model::Visitor for Compare {
         let mut good = [0; 2];
         for seed in 0..cases() {
             let mut rng = Pcg64::seed_from_u64(seed);
-            let mut history = spoil::small(self.kind, self.values, seed, &mut rng);
+            let mut history = corrupt::small(self.kind, self.values, seed, &mut rng);
             shift(&mut history, &mut rng);
             let operations = history.operations().unwrap();
             let by_process = |a: &Operation<'_>, b: &Operation<'_>| {
                 a.invocation.process == b.invocation.process && a.invoked_at < b.invoked_at
             };
             let bound = rng.random_range(0..8_000);
-            let not_older = |a: &Operation<'_>, b: &Operation<'_>| match b.op().is_read_only() {
-                true => {
+            let not_older = |a: &Operation<'_>, b: &Operation<'_>| {
+                if b.op().is_read_only() {
                     let ended = a.completion.map_or(u64::MAX, |event| event.time);
                     ended < b.invocation.time.saturating_sub(bound)
+                } else {
+                    a.completed_at.is_some_and(|end| end < b.invoked_at)
                 }
-                false => a.completed_at.is_some_and(|end| end < b.invoked_at),
             };
             let truths = [
                 ordered(&initial, &operations, &by_process),
@@ -106,7 +109,7 @@ impl model::Visitor for Compare {
 }
 
 #[test]
-fn sequential_consistency_and_bounded_staleness_are_judged_as_defined() {
+fn sequential_consistency_and_bounded_staleness_match_their_definitions() {
     for (kind, values) in [
         (Kind::CasRegister, 0),
         (Kind::CasRegister, 2),
@@ -116,11 +119,11 @@ fn sequential_consistency_and_bounded_staleness_are_judged_as_defined() {
         (Kind::Counter, 1),
     ] {
         let compare = Compare { kind, values };
-        model::with(kind.name(), None, compare).expect("there is such a model");
+        model::with(kind.name(), None, compare).expect("the model exists");
     }
 }
 
-/// What a process did to the one register, in its order.
+/// Returns the accesses to the register in invocation order, as (process, whether it is a write, value).
 fn accesses(operations: &[Operation<'_>]) -> Vec<(u64, bool, Value)> {
     let seen: Vec<&Value> = operations
         .iter()
@@ -152,28 +155,28 @@ fn accesses(operations: &[Operation<'_>]) -> Vec<(u64, bool, Value)> {
     accesses
 }
 
-/// The definition: some order of the versions, nil first, suits every process.
-fn suits_someone(
+/// Implements the definition: returns whether some version order that starts with nil satisfies every process.
+fn any_order_satisfies(
     accesses: &[(u64, bool, Value)],
     order: &mut Vec<Value>,
     rest: &mut Vec<Value>,
     guarantees: &[Guarantee],
 ) -> bool {
     if rest.is_empty() {
-        return suits(accesses, order, guarantees);
+        return satisfies(accesses, order, guarantees);
     }
     (0..rest.len()).any(|at| {
         let value = rest.remove(at);
         order.push(value);
-        let found = suits_someone(accesses, order, rest, guarantees);
+        let found = any_order_satisfies(accesses, order, rest, guarantees);
         let value = order.pop().expect("just pushed");
         rest.insert(at, value);
         found
     })
 }
 
-fn suits(accesses: &[(u64, bool, Value)], order: &[Value], guarantees: &[Guarantee]) -> bool {
-    let place = |value: &Value| order.iter().position(|other| other == value);
+fn satisfies(accesses: &[(u64, bool, Value)], order: &[Value], guarantees: &[Guarantee]) -> bool {
+    let rank = |value: &Value| order.iter().position(|other| other == value);
     accesses
         .iter()
         .enumerate()
@@ -187,21 +190,22 @@ fn suits(accesses: &[(u64, bool, Value)], order: &[Value], guarantees: &[Guarant
                     (false, true) => Guarantee::WritesFollowReads,
                 };
                 !guarantees.contains(&guarantee)
-                    || match writes {
-                        true => place(other) < place(value),
-                        false => place(other) <= place(value),
+                    || if *writes {
+                        rank(other) < rank(value)
+                    } else {
+                        rank(other) <= rank(value)
                     }
             })
         })
 }
 
 #[test]
-fn session_guarantees_are_judged_as_defined() {
+fn session_guarantees_match_their_definitions() {
     let mut good = 0;
     let mut by_guarantee = [0; 4];
     for seed in 0..4 * cases() {
         let mut rng = Pcg64::seed_from_u64(seed);
-        let mut history = spoil::small(Kind::Register, 0, seed, &mut rng);
+        let mut history = corrupt::small(Kind::Register, 0, seed, &mut rng);
         shift(&mut history, &mut rng);
         for event in &mut history.events {
             if let Phase::Ok(Ret::Value(value)) = &mut event.phase
@@ -211,7 +215,7 @@ fn session_guarantees_are_judged_as_defined() {
             }
         }
         let operations = history.operations().unwrap();
-        // All, one, or two of them.
+        // Check all guarantees, one of them, or two of them.
         let guarantees = match seed % 3 {
             0 => Guarantee::ALL.to_vec(),
             1 => vec![Guarantee::ALL[seed as usize % 4]],
@@ -227,13 +231,13 @@ fn session_guarantees_are_judged_as_defined() {
                 versions.push(value.clone());
             }
         }
-        let from_nowhere = accesses
+        let has_garbage_read = accesses
             .iter()
             .any(|(_, _, value)| *value != Value::Nil && !versions.contains(value));
         let unseen: HashSet<&Value> = versions.iter().collect();
         assert_eq!(unseen.len(), versions.len(), "values are unique");
-        let truth = !from_nowhere
-            && suits_someone(&accesses, &mut vec![Value::Nil], &mut versions, &guarantees);
+        let truth = !has_garbage_read
+            && any_order_satisfies(&accesses, &mut vec![Value::Nil], &mut versions, &guarantees);
         let found =
             Session::of(guarantees.clone()).contradiction::<Register>(&Value::Nil, &operations);
         assert_eq!(
@@ -260,8 +264,8 @@ fn session_guarantees_are_judged_as_defined() {
 }
 
 #[test]
-fn a_broken_session_is_told_in_words() {
-    let told = |script: &str| {
+fn a_session_violation_is_explained() {
+    let explain = |script: &str| {
         let verdict = Session::default().check(&notation::history(script), Budget::default());
         assert_eq!(verdict.valid, Validity::Invalid);
         (
@@ -270,16 +274,16 @@ fn a_broken_session_is_told_in_words() {
         )
     };
     assert_eq!(
-        told("0 0 write 7 1\n2 0 read 7"),
+        explain("0 0 write 7 1\n2 0 read 7"),
         (
-            "key 7 breaks read-your-writes: nil was there first; process 0 wrote 1 (index 0), then read nil (index 2): no order of these values suits all".to_owned(),
+            "key 7 violates read-your-writes: the initial value was nil; process 0 wrote 1 (index 0), then read nil (index 2): no order of these values satisfies all sessions".to_owned(),
             "[0,2]".to_owned()
         )
     );
     assert_eq!(
-        told("0 0 write 7 1\n2 0 write 7 2\n4 1 read 7 = 2\n6 1 read 7 = 1"),
+        explain("0 0 write 7 1\n2 0 write 7 2\n4 1 read 7 = 2\n6 1 read 7 = 1"),
         (
-            "key 7 breaks monotonic-reads and monotonic-writes: process 0 wrote 1 (index 0), then wrote 2 (index 2); process 1 read 2 (index 4), then read 1 (index 6): no order of these values suits all".to_owned(),
+            "key 7 violates monotonic-reads and monotonic-writes: process 0 wrote 1 (index 0), then wrote 2 (index 2); process 1 read 2 (index 4), then read 1 (index 6): no order of these values satisfies all sessions".to_owned(),
             "[0,2,4,6]".to_owned()
         )
     );
@@ -299,7 +303,7 @@ fn repeated_values_leave_sessions_undecided() {
 
 #[test]
 fn a_stale_read_is_sequential_and_stale_within_its_bound() {
-    // The read begins at 4 ms; 2 was written by 3 ms.
+    // The read begins at 4 ms, and the write of 2 completed at 3 ms.
     let history = notation::history("0 0 write 7 1\n2 0 write 7 2\n4 1 read 7 = 1");
     let valid = |name: &str| {
         let checkers = checker::checkers_for(name).unwrap();

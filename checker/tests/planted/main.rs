@@ -1,5 +1,5 @@
-//! One violation among twenty clients is found with little more work than it takes to see that there is none, wherever it
-//! is.
+//! Tests that a single violation among twenty clients is found, at any position, with little more work than a valid
+//! history needs.
 
 use checker::generate::{self, Kind, Planted};
 use checker::{Budget, History, Validity, Verdict, check_all, checkers_for};
@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 const OPERATIONS: usize = 400;
 
-/// Kinds of histories, each with how many different values are written (0: all are new), of which those that are right
-/// are judged without much of a search.
+/// The kinds of history whose valid instances need little search, each with the number of distinct values (0 makes
+/// every value unique).
 const SHAPES: [(Kind, usize); 19] = [
     (Kind::Register, 0),
     (Kind::Register, 5),
@@ -44,8 +44,8 @@ fn history(kind: Kind, values: usize, planted: Option<(Planted, usize)>) -> Opti
     };
     let mut events = Vec::new();
     let after = planted.map_or(0, |(_, after)| after);
-    let made = wanted.stream_planting_after(after, |event| events.push(event));
-    made.ok()?;
+    let generated = wanted.stream_planting_after(after, |event| events.push(event));
+    generated.ok()?;
     Some(History {
         header: Some(wanted.header()),
         events,
@@ -53,7 +53,7 @@ fn history(kind: Kind, values: usize, planted: Option<(Planted, usize)>) -> Opti
     })
 }
 
-fn judge(kind: Kind, history: &History) -> BTreeMap<String, Verdict> {
+fn check_history(kind: Kind, history: &History) -> BTreeMap<String, Verdict> {
     let checkers = checkers_for(&kind.to_string()).unwrap();
     let budget = Budget {
         memory: 64 << 20,
@@ -73,27 +73,27 @@ fn configurations(verdict: &Verdict) -> u64 {
 fn a_violation_is_found_with_little_work_wherever_it_is() {
     let mut found = 0;
     for (kind, values) in SHAPES {
-        let right = judge(kind, &history(kind, values, None).unwrap());
-        let right = right.values().next().unwrap();
+        let baseline = check_history(kind, &history(kind, values, None).unwrap());
+        let baseline = baseline.values().next().unwrap();
         assert_eq!(
-            right.valid,
+            baseline.valid,
             Validity::Valid,
             "{kind} {values}: {}",
-            right.reason
+            baseline.reason
         );
         for planted in kind.plantable() {
-            // What these two hold grows all the time, and a build without optimisation copies it slowly.
-            let places = match kind {
+            // The state of these two models keeps growing, and unoptimized builds copy it slowly.
+            let positions = match kind {
                 Kind::Set | Kind::Counter => 1,
                 _ => 3,
             };
             let all = [OPERATIONS / 20, OPERATIONS / 2, OPERATIONS];
-            for after in all.into_iter().take(places) {
+            for after in all.into_iter().take(positions) {
                 let what = format!("{kind} with {values} values, {planted} after {after}");
-                let Some(wrong) = history(kind, values, Some((*planted, after))) else {
+                let Some(invalid) = history(kind, values, Some((*planted, after))) else {
                     continue;
                 };
-                let verdicts = judge(kind, &wrong);
+                let verdicts = check_history(kind, &invalid);
                 let verdict = verdicts.values().next().unwrap();
                 assert_eq!(
                     verdict.valid,
@@ -101,9 +101,9 @@ fn a_violation_is_found_with_little_work_wherever_it_is() {
                     "{what}: {}",
                     verdict.reason
                 );
-                let most = 2 * configurations(right) + 40 * OPERATIONS as u64;
+                let max_configurations = 2 * configurations(baseline) + 40 * OPERATIONS as u64;
                 assert!(
-                    configurations(verdict) < most,
+                    configurations(verdict) < max_configurations,
                     "{what}: {}",
                     configurations(verdict)
                 );

@@ -1,10 +1,10 @@
-//! Tries all orders of a few transactions.
+//! A reference checker that tries every serial order of a few transactions.
 
 use checker::history::Operation;
 use checker::{History, Key, Mop, Op, Ret, Seen, Value};
 use std::collections::HashMap;
 
-/// Which orders count.
+/// The order that a serialization must respect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     Any,
@@ -18,8 +18,8 @@ struct State {
     registers: HashMap<Key, Value>,
 }
 
-/// Whether some order of the committed transactions, and some of those of unknown outcome, explains all
-/// that was read.
+/// Returns whether some serial order of the committed transactions, plus any subset of the indeterminate ones, explains
+/// all reads.
 pub fn is_explained(history: &History, order: Order) -> bool {
     let operations = history.operations().unwrap();
     let candidates: Vec<Operation<'_>> = operations
@@ -53,7 +53,7 @@ fn explain(operations: &[Operation<'_>], order: Order, done: u32, state: &State)
     })
 }
 
-/// The state after a transaction, if its reads agree with the state before.
+/// Returns the state after a transaction, or `None` if its reads disagree with `state`.
 fn applied(operation: &Operation<'_>, state: &State) -> Option<State> {
     let Op::Txn { ops } = operation.op() else {
         panic!("only transactions");

@@ -1,29 +1,29 @@
-//! The consistency models by their definitions, tried out on a few transactions: every choice of those that
-//! happened, every order, every relation of what saw what.
+//! Reference implementations of the consistency models, taken directly from their definitions. They enumerate every
+//! subset of the indeterminate transactions, every order and every visibility relation.
 //!
-//! - Serializability: one order that explains every read.
-//! - Snapshot isolation and prefix consistency: an order of commits, and for each transaction a beginning of it
-//!   that it saw (Berenson et al. 1995; Burckhardt et al. 2015).
-//! - Read atomicity, update atomicity, causality, parallel snapshot isolation: a relation of visibility with the
-//!   axioms of Cerone, Bernardi and Gotsman (2015).
-//! - The others: an order of the versions of each object, and no cycle of the kind that the level forbids (Adya
-//!   1999; for monotonic atomic view Bailis et al. 2013).
+//! - Serializability: one serial order explains every read.
+//! - Snapshot isolation and prefix consistency: there is a commit order, and each transaction sees a prefix of it
+//!   (Berenson et al. 1995; Burckhardt et al. 2015).
+//! - Read atomic, update atomic, causal and parallel snapshot isolation: a visibility relation satisfies the axioms of
+//!   Cerone, Bernardi and Gotsman (2015).
+//! - All other models: there is a version order for each object with no cycle of the kind that the model forbids (Adya
+//!   1999; for monotonic atomic view, Bailis et al. 2013).
 //!
-//! Of a list, a transaction that appended to it reads the list as it is, not only what it saw of it.
+//! After a transaction appends to a list, its reads return the whole current list, not just the part in its snapshot.
 //!
-//! Nothing here is quick, and nothing is shared with what is tested.
+//! This code is slow, and deliberately shares nothing with the code under test.
 
 use checker::history::Operation;
 use checker::transactions::{Datatype, Isolation};
 use checker::{History, Key, Mop, Op, Ret, Seen, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What an object holds: a register its last value, a list all of them.
-type Held = Vec<i64>;
+/// The contents of an object: the last value of a register, or all values of a list.
+type Contents = Vec<i64>;
 
 #[derive(Clone, Debug)]
 enum Step {
-    Read(Key, Held),
+    Read(Key, Contents),
     Write(Key, i64),
 }
 
@@ -31,16 +31,16 @@ enum Step {
 struct Txn {
     process: u64,
     invoked: usize,
-    /// When it was acknowledged.
+    /// The position of the successful completion, if any.
     completed: Option<usize>,
     steps: Vec<Step>,
 }
 
-/// Some transactions that happened, and how much time counts between them.
+/// The transactions assumed to have taken effect, and the order that they must respect.
 struct World {
     kind: Datatype,
     txns: Vec<Txn>,
-    /// Whether the first must come before the second.
+    /// `before[a][b]` is true if transaction `a` must precede transaction `b`.
     before: Vec<Vec<bool>>,
 }
 
@@ -51,15 +51,16 @@ enum Time {
     Clock,
 }
 
-/// Whether the history is one of the model.
+/// Returns whether the history satisfies the model.
 pub fn holds(history: &History, kind: Datatype, model: Isolation) -> bool {
     let operations = history.operations().unwrap();
     let (mut certain, mut unknown) = (Vec::new(), Vec::new());
     for operation in operations.iter().filter(|one| one.failure().is_none()) {
-        let txn = Txn::of(operation);
-        match operation.is_ok() {
-            true => certain.push(txn),
-            false => unknown.push(txn),
+        let txn = Txn::new(operation);
+        if operation.is_ok() {
+            certain.push(txn)
+        } else {
+            unknown.push(txn)
         }
     }
     (0..1u32 << unknown.len()).any(|chosen| {
@@ -69,7 +70,7 @@ pub fn holds(history: &History, kind: Datatype, model: Isolation) -> bool {
             .filter(|(at, _)| chosen >> at & 1 == 1);
         let mut txns = certain.clone();
         txns.extend(chosen.map(|(_, txn)| txn.clone()));
-        World::new(kind, txns, time(model)).is_of(model)
+        World::new(kind, txns, time(model)).satisfies(model)
     })
 }
 
@@ -89,7 +90,7 @@ fn time(model: Isolation) -> Time {
 }
 
 impl Txn {
-    fn of(operation: &Operation<'_>) -> Self {
+    fn new(operation: &Operation<'_>) -> Self {
         let Op::Txn { ops } = operation.op() else {
             panic!("only transactions");
         };
@@ -104,12 +105,12 @@ impl Txn {
                 other => panic!("{other}"),
             },
             Mop::Read { key } => {
-                let held = match &seen?[at] {
+                let contents = match &seen?[at] {
                     Seen::List(list) => list.to_vec(),
                     Seen::Value(Value::Int(value)) => vec![*value],
                     _ => Vec::new(),
                 };
-                Some(Step::Read(key.clone(), held))
+                Some(Step::Read(key.clone(), contents))
             }
         };
         Self {
@@ -122,7 +123,7 @@ impl Txn {
 
     fn writes(&self, key: &Key) -> Vec<i64> {
         let written = self.steps.iter().filter_map(|step| match step {
-            Step::Write(of, value) if of == key => Some(*value),
+            Step::Write(other_key, value) if other_key == key => Some(*value),
             _ => None,
         });
         written.collect()
@@ -137,13 +138,13 @@ impl Txn {
     }
 }
 
-/// All orders of the numbers below `count`.
-fn orders(count: usize) -> Vec<Vec<usize>> {
+/// Returns all permutations of `0..count`.
+fn permutations(count: usize) -> Vec<Vec<usize>> {
     if count == 0 {
         return vec![Vec::new()];
     }
     let mut all = Vec::new();
-    for shorter in orders(count - 1) {
+    for shorter in permutations(count - 1) {
         for at in 0..=shorter.len() {
             let mut order = shorter.clone();
             order.insert(at, count - 1);
@@ -153,7 +154,7 @@ fn orders(count: usize) -> Vec<Vec<usize>> {
     all
 }
 
-fn closed(mut relation: Vec<Vec<bool>>) -> Vec<Vec<bool>> {
+fn transitive_closure(mut relation: Vec<Vec<bool>>) -> Vec<Vec<bool>> {
     for via in 0..relation.len() {
         for a in 0..relation.len() {
             for b in 0..relation.len() {
@@ -165,8 +166,8 @@ fn closed(mut relation: Vec<Vec<bool>>) -> Vec<Vec<bool>> {
 }
 
 fn is_cyclic(relation: &[Vec<bool>]) -> bool {
-    let closed = closed(relation.to_vec());
-    (0..relation.len()).any(|at| closed[at][at])
+    let transitive_closure = transitive_closure(relation.to_vec());
+    (0..relation.len()).any(|at| transitive_closure[at][at])
 }
 
 impl World {
@@ -187,7 +188,7 @@ impl World {
         }
     }
 
-    fn is_of(&self, model: Isolation) -> bool {
+    fn satisfies(&self, model: Isolation) -> bool {
         use Isolation::*;
         match model {
             ReadUncommitted | StrongSessionReadUncommitted | StrongReadUncommitted => {
@@ -207,7 +208,7 @@ impl World {
             }
             RepeatableRead => self.any_versions(|versions| {
                 let (wr, rw) = (&versions.wr, &versions.rw);
-                !is_cyclic(&either(&either(&versions.ww, wr), rw))
+                !is_cyclic(&union_of(&union_of(&versions.ww, wr), rw))
             }),
             ReadAtomic => self.any_visibility(false, false),
             UpdateAtomic => self.any_visibility(false, true),
@@ -221,16 +222,22 @@ impl World {
         }
     }
 
-    fn write(&self, held: &mut Held, value: i64) {
+    fn write(&self, contents: &mut Contents, value: i64) {
         if self.kind == Datatype::RwRegister {
-            held.clear();
+            contents.clear();
         }
-        held.push(value);
+        contents.push(value);
     }
 
-    /// Whether a transaction reads what it did if it finds this, where others have left that.
-    fn reads(&self, txn: &Txn, found: impl Fn(&Key) -> Held, left: impl Fn(&Key) -> Held) -> bool {
-        let mut own: BTreeMap<&Key, Held> = BTreeMap::new();
+    /// Returns whether a transaction's reads are explained when `found` is its snapshot and `left` is the state at its
+    /// commit.
+    fn reads(
+        &self,
+        txn: &Txn,
+        found: impl Fn(&Key) -> Contents,
+        left: impl Fn(&Key) -> Contents,
+    ) -> bool {
+        let mut own: BTreeMap<&Key, Contents> = BTreeMap::new();
         let mut appended: BTreeSet<&Key> = BTreeSet::new();
         txn.steps.iter().all(|step| match step {
             Step::Read(key, seen) => {
@@ -247,19 +254,19 @@ impl World {
         })
     }
 
-    /// What an object holds after these transactions.
-    fn after(&self, order: &[usize], key: &Key) -> Held {
-        let mut held = Held::new();
+    /// Returns the contents of an object after the given transactions.
+    fn after(&self, order: &[usize], key: &Key) -> Contents {
+        let mut contents = Contents::new();
         for at in order {
             for value in self.txns[*at].writes(key) {
-                self.write(&mut held, value);
+                self.write(&mut contents, value);
             }
         }
-        held
+        contents
     }
 
     fn any_order(&self) -> bool {
-        orders(self.txns.len()).iter().any(|order| {
+        permutations(self.txns.len()).iter().any(|order| {
             (0..order.len()).all(|at| {
                 let (done, txn) = (&order[..at], order[at]);
                 let is_late = order[at + 1..].iter().any(|later| self.before[*later][txn]);
@@ -269,9 +276,9 @@ impl World {
         })
     }
 
-    /// Orders of commits, and snapshots.
+    /// Tries every commit order and every choice of snapshots.
     fn any_snapshots(&self, is_exclusive: bool) -> bool {
-        orders(self.txns.len()).iter().any(|order| {
+        permutations(self.txns.len()).iter().any(|order| {
             (0..order.len()).all(|at| {
                 let txn = order[at];
                 (0..=at).any(|snapshot| {
@@ -293,15 +300,15 @@ impl World {
         })
     }
 
-    /// Relations of visibility within an order of arbitration.
+    /// Tries every arbitration order and every visibility relation within it.
     fn any_visibility(&self, is_transitive: bool, is_exclusive: bool) -> bool {
         let count = self.txns.len();
         let pairs: Vec<(usize, usize)> = (0..count)
             .flat_map(|second| (0..second).map(move |first| (first, second)))
             .collect();
-        orders(count).iter().any(|order| {
+        permutations(count).iter().any(|order| {
             (0..1u32 << pairs.len()).any(|chosen| {
-                // Of places in the order.
+                // Indexed by position in `order`.
                 let mut sees = vec![vec![false; count]; count];
                 for (at, (first, second)) in pairs.iter().enumerate() {
                     sees[*first][*second] = chosen >> at & 1 == 1;
@@ -310,7 +317,7 @@ impl World {
                     let written = self.txns[order[a]].written();
                     !written.is_disjoint(&self.txns[order[b]].written())
                 };
-                (!is_transitive || closed(sees.clone()) == sees)
+                (!is_transitive || transitive_closure(sees.clone()) == sees)
                     && pairs
                         .iter()
                         .all(|(a, b)| !is_exclusive || sees[*a][*b] || !shares(*a, *b))
@@ -319,9 +326,9 @@ impl World {
                             let wrote = |other: &usize| {
                                 sees[*other][at] && !self.txns[order[*other]].writes(key).is_empty()
                             };
-                            // The last that it sees, with what came before that one.
+                            // Use the state as of the last visible writer.
                             let last = (0..at).rev().find(wrote);
-                            last.map_or(Held::new(), |last| self.after(&order[..=last], key))
+                            last.map_or(Contents::new(), |last| self.after(&order[..=last], key))
                         };
                         let left = |key: &Key| self.after(&order[..at], key);
                         self.reads(&self.txns[order[at]], found, left)
@@ -331,10 +338,10 @@ impl World {
     }
 
     fn with_time(&self, relation: &[Vec<bool>]) -> Vec<Vec<bool>> {
-        either(relation, &self.before)
+        union_of(relation, &self.before)
     }
 
-    /// Orders of the versions of every object, as far as they explain what was read.
+    /// Returns whether `allows` accepts any version order that explains the reads.
     fn any_versions(&self, allows: impl Fn(&Versions<'_>) -> bool) -> bool {
         let keys: BTreeSet<&Key> = self
             .txns
@@ -355,12 +362,12 @@ impl World {
         allows: &impl Fn(&Versions<'_>) -> bool,
     ) -> bool {
         let Some((key, others)) = keys.split_first() else {
-            return Versions::of(self, chosen).is_some_and(|versions| allows(&versions));
+            return Versions::new(self, chosen).is_some_and(|versions| allows(&versions));
         };
         let writers: Vec<usize> = (0..self.txns.len())
             .filter(|txn| !self.txns[*txn].writes(key).is_empty())
             .collect();
-        orders(writers.len()).into_iter().any(|order| {
+        permutations(writers.len()).into_iter().any(|order| {
             let order = order.into_iter().map(|at| writers[at]).collect();
             chosen.insert(key, order);
             self.try_versions(others, chosen, allows)
@@ -368,26 +375,26 @@ impl World {
     }
 }
 
-fn either(one: &[Vec<bool>], other: &[Vec<bool>]) -> Vec<Vec<bool>> {
+fn union_of(one: &[Vec<bool>], other: &[Vec<bool>]) -> Vec<Vec<bool>> {
     let rows = one.iter().zip(other);
     rows.map(|(a, b)| a.iter().zip(b).map(|(a, b)| *a || *b).collect())
         .collect()
 }
 
-/// The direct serialization graph of an order of the versions (Adya 1999, section 3.1).
+/// The direct serialization graph for a version order (Adya 1999, section 3.1).
 struct Versions<'w> {
     world: &'w World,
     order: &'w BTreeMap<&'w Key, Vec<usize>>,
     ww: Vec<Vec<bool>>,
     wr: Vec<Vec<bool>>,
     rw: Vec<Vec<bool>>,
-    /// Who read which version of what, in the order of the steps; 0 is the initial one.
+    /// The reads in program order, as (reader, object, version). Version 0 is the initial version.
     reads: Vec<(usize, Key, usize)>,
 }
 
 impl<'w> Versions<'w> {
-    /// None if somebody read what was no version.
-    fn of(world: &'w World, order: &'w BTreeMap<&'w Key, Vec<usize>>) -> Option<Self> {
+    /// Builds the graph. Returns `None` if a read matches no version.
+    fn new(world: &'w World, order: &'w BTreeMap<&'w Key, Vec<usize>>) -> Option<Self> {
         let count = world.txns.len();
         let none = vec![vec![false; count]; count];
         let mut versions = Self {
@@ -411,26 +418,27 @@ impl<'w> Versions<'w> {
                 let writers = &order[key];
                 let own = own.get(key).cloned().unwrap_or_default();
                 let others: Vec<usize> = writers.iter().copied().filter(|w| *w != reader).collect();
-                // What others had left there, and on top of it what it wrote itself.
-                let own_place = writers.iter().position(|writer| *writer == reader);
+                // Find the version that, with the reader's own writes applied on top, matches the read.
+                let own_position = writers.iter().position(|writer| *writer == reader);
                 let appended = world.kind == Datatype::ListAppend && !own.is_empty();
                 let version = (0..=others.len()).find(|version| {
-                    if appended && own_place != Some(*version) {
+                    if appended && own_position != Some(*version) {
                         return false;
                     }
-                    let mut held = world.after(&others[..*version], key);
-                    own.iter().for_each(|value| world.write(&mut held, *value));
-                    held == *seen
+                    let mut contents = world.after(&others[..*version], key);
+                    own.iter()
+                        .for_each(|value| world.write(&mut contents, *value));
+                    contents == *seen
                 })?;
-                // What a register holds after an own write says nothing of others.
+                // A register read after the transaction's own write reveals nothing about other transactions.
                 if world.kind == Datatype::RwRegister && !own.is_empty() {
                     continue;
                 }
-                let place = match version {
+                let index = match version {
                     0 => 0,
                     _ => 1 + writers.iter().position(|w| *w == others[version - 1])?,
                 };
-                versions.reads.push((reader, key.clone(), place));
+                versions.reads.push((reader, key.clone(), index));
             }
         }
         for writers in order.values() {
@@ -451,17 +459,17 @@ impl<'w> Versions<'w> {
     }
 
     fn is_committed(&self) -> bool {
-        !is_cyclic(&self.world.with_time(&either(&self.ww, &self.wr)))
+        !is_cyclic(&self.world.with_time(&union_of(&self.ww, &self.wr)))
     }
 
-    /// G-single: a cycle with exactly one rw.
+    /// Detects G-single: a cycle with exactly one rw edge.
     fn has_single(&self) -> bool {
-        let before = closed(either(&self.ww, &self.wr));
+        let before = transitive_closure(union_of(&self.ww, &self.wr));
         let count = before.len();
         (0..count).any(|a| (0..count).any(|b| self.rw[a][b] && before[b][a]))
     }
 
-    /// G-cursor: somebody wrote an object between another one's read and write of it.
+    /// Detects G-cursor: a write to an object between another transaction's read and write of it.
     fn has_lost_update(&self) -> bool {
         self.reads.iter().any(|(reader, key, version)| {
             let own = self.order[key].iter().position(|writer| writer == reader);
@@ -469,7 +477,7 @@ impl<'w> Versions<'w> {
         })
     }
 
-    /// Something of a transaction was seen, and afterwards what it had replaced.
+    /// Detects a reader that observed a transaction and then read a version that this transaction had overwritten.
     fn has_vanished(&self) -> bool {
         self.reads
             .iter()
@@ -480,12 +488,12 @@ impl<'w> Versions<'w> {
                     .filter(|(other, ..)| other == reader);
                 earlier
                     .filter(|(_, _, seen)| *seen > 0)
-                    .any(|(_, of, seen)| {
-                        let observed = self.order[of][*seen - 1];
-                        let place = self.order[key]
+                    .any(|(_, other_key, seen)| {
+                        let observed = self.order[other_key][*seen - 1];
+                        let index = self.order[key]
                             .iter()
                             .position(|writer| *writer == observed);
-                        place.is_some_and(|place| place >= *version)
+                        index.is_some_and(|index| index >= *version)
                     })
             })
     }

@@ -1,4 +1,4 @@
-//! Executes random transactions, correctly or with the faults of weaker stores.
+//! Executes random transactions on a simulated store, which is either correct or has the anomalies of a weaker one.
 
 use checker::transactions::Datatype;
 use checker::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
@@ -9,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How the store executes a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Store {
-    /// At one moment between invocation and completion.
+    /// Atomically, at one instant between invocation and completion.
     Serial,
-    /// Reads from a snapshot taken at the invocation; writes at the commit, if nobody else has written
-    /// the same objects since.
+    /// Reads from a snapshot taken at invocation. Commits only if no other transaction has written the same objects
+    /// since.
     Snapshot,
-    /// Like `Snapshot`, but without looking for conflicts, with snapshots that are old at times, with
-    /// reads beside the snapshot, and with failed transactions that take effect.
+    /// Like `Snapshot`, but with no conflict detection, occasional stale snapshots, reads that bypass the snapshot, and
+    /// failed transactions that take effect.
     Sloppy,
-    /// Reads anything that was ever there.
-    Guesses,
+    /// Reads an arbitrary past version of each object.
+    ArbitraryReads,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -31,14 +31,14 @@ pub struct Plan {
     pub steps_max: usize,
 }
 
-/// All values that an object had, oldest first: of a list each is one longer.
+/// All values written to each object, oldest first. The versions of a list are the prefixes of this sequence.
 type Versions = BTreeMap<Key, Vec<i64>>;
 
 struct Open {
     op: Op,
     mops: Vec<Mop>,
     snapshot: Versions,
-    /// Absent while it is not yet executed.
+    /// `None` until the transaction has been executed.
     result: Option<Phase>,
 }
 
@@ -124,8 +124,8 @@ fn run(plan: Plan, txn: &Open, store: &mut Versions, rng: &mut Pcg64Mcg) -> Phas
     let mut view = match plan.store {
         Store::Serial => store.clone(),
         Store::Snapshot | Store::Sloppy => txn.snapshot.clone(),
-        // Of each object a beginning of its versions.
-        Store::Guesses => {
+        // Take a random prefix of each object's versions.
+        Store::ArbitraryReads => {
             let versions = store.iter().map(|(key, versions)| {
                 let count = rng.random_range(0..=versions.len());
                 (key.clone(), versions[..count].to_vec())
@@ -136,10 +136,10 @@ fn run(plan: Plan, txn: &Open, store: &mut Versions, rng: &mut Pcg64Mcg) -> Phas
     let mut seen = Vec::new();
     let mut written = BTreeSet::new();
     for mop in &txn.mops {
-        let is_beside = plan.store == Store::Sloppy && rng.random_bool(0.05);
+        let bypasses_snapshot = plan.store == Store::Sloppy && rng.random_bool(0.05);
         match mop {
             Mop::Read { key } => {
-                let view = if is_beside { &*store } else { &view };
+                let view = if bypasses_snapshot { &*store } else { &view };
                 let versions = view.get(key).map_or(&[][..], Vec::as_slice);
                 seen.push(match plan.kind {
                     Datatype::ListAppend => Seen::List(versions.into()),

@@ -1,12 +1,12 @@
-//! Every model, both kinds of objects, many small histories: the verdict is that of the definitions.
+//! Compares the checker with the reference definitions on many small histories, for every model and both datatypes.
 //!
-//! The first histories are always the same. With `SHAKEDOWN_FUZZ_SECONDS` others follow for so long, from
-//! `SHAKEDOWN_FUZZ_SEED` on.
+//! A fixed set of seeds always runs. If `SHAKEDOWN_FUZZ_SECONDS` is set, further seeds run for that long, starting at
+//! `SHAKEDOWN_FUZZ_SEED`.
 
 use super::definitions::holds;
 use super::execution::{Plan, Store, execute};
-use super::notation::told;
-use super::{anomalies, judge};
+use super::notation::to_script;
+use super::{anomalies, check_history};
 use checker::transactions::{Datatype, Isolation, Name};
 use checker::{History, Validity, Verdict};
 use rand::{RngExt, SeedableRng};
@@ -19,7 +19,7 @@ const STORES: [Store; 5] = [
     Store::Snapshot,
     Store::Sloppy,
     Store::Sloppy,
-    Store::Guesses,
+    Store::ArbitraryReads,
 ];
 
 fn small(kind: Datatype, rng: &mut Pcg64Mcg) -> History {
@@ -34,9 +34,9 @@ fn small(kind: Datatype, rng: &mut Pcg64Mcg) -> History {
     execute(plan, rng)
 }
 
-/// What the definitions do not speak of: they know no transaction that contradicts itself, and of what failed no
-/// more than that it must not be seen.
-fn is_beyond(verdict: &Verdict, model: Isolation) -> bool {
+/// Returns whether a history has anomalies that the model allows but the reference definitions cannot represent:
+/// internal inconsistencies and reads of uncommitted writes.
+fn is_out_of_scope(verdict: &Verdict, model: Isolation) -> bool {
     let names: Vec<Name> = anomalies(verdict)
         .iter()
         .map(|anomaly| anomaly.name)
@@ -53,8 +53,8 @@ fn is_beyond(verdict: &Verdict, model: Isolation) -> bool {
         || (any(&was_dirty) && !model.forbids(Name::G1a))
 }
 
-/// More transactions have too many relations of visibility to try them all.
-const RELATIONS_MAX: usize = 4;
+/// Maximum number of transactions for which all visibility relations can be enumerated.
+const MAX_VISIBILITY_TRANSACTIONS: usize = 4;
 
 fn is_tried(model: Isolation, transactions: usize) -> bool {
     let by_visibility = [
@@ -63,16 +63,16 @@ fn is_tried(model: Isolation, transactions: usize) -> bool {
         Isolation::Causal,
         Isolation::ParallelSnapshotIsolation,
     ];
-    transactions <= RELATIONS_MAX || !by_visibility.contains(&model)
+    transactions <= MAX_VISIBILITY_TRANSACTIONS || !by_visibility.contains(&model)
 }
 
-/// How often each model was kept and broken.
+/// Number of valid and invalid verdicts for each model.
 type Counts = BTreeMap<(Isolation, Validity), u32>;
 
 fn compare(kind: Datatype, seed: u64, counts: &mut Counts) {
     let history = small(kind, &mut Pcg64Mcg::seed_from_u64(seed));
     for model in Isolation::all() {
-        let verdict = judge(&history, kind, model);
+        let verdict = check_history(&history, kind, model);
         if verdict.valid == Validity::Unknown {
             let why = &verdict.reason;
             assert!(
@@ -82,7 +82,7 @@ fn compare(kind: Datatype, seed: u64, counts: &mut Counts) {
             continue;
         }
         let transactions = history.events.len().div_ceil(2);
-        if is_beyond(&verdict, model) || !is_tried(model, transactions) {
+        if is_out_of_scope(&verdict, model) || !is_tried(model, transactions) {
             continue;
         }
         *counts.entry((model, verdict.valid)).or_default() += 1;
@@ -92,17 +92,17 @@ fn compare(kind: Datatype, seed: u64, counts: &mut Counts) {
             "SHAKEDOWN_FUZZ_SEED={seed}, {}, {model}: {}\n{}",
             kind.name(),
             verdict.reason,
-            told(&history),
+            to_script(&history),
         );
     }
 }
 
 fn compare_many(kind: Datatype) {
     let mut counts = Counts::new();
-    (0..crate::cases::cases(ALWAYS)).for_each(|seed| compare(kind, seed, &mut counts));
+    (0..crate::cases::cases(FIXED_SEEDS)).for_each(|seed| compare(kind, seed, &mut counts));
     let number = |name: &str| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
     let seconds = number("SHAKEDOWN_FUZZ_SECONDS").unwrap_or(0);
-    let mut seed = number("SHAKEDOWN_FUZZ_SEED").unwrap_or(ALWAYS);
+    let mut seed = number("SHAKEDOWN_FUZZ_SEED").unwrap_or(FIXED_SEEDS);
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(seconds) {
         compare(kind, seed, &mut counts);
@@ -112,21 +112,21 @@ fn compare_many(kind: Datatype) {
         let count = |valid| counts.get(&(model, valid)).copied().unwrap_or(0);
         let (valid, invalid) = (count(Validity::Valid), count(Validity::Invalid));
         println!("{model}: {valid} valid, {invalid} invalid");
-        // What was read uncommitted of registers is always something that somebody wrote.
+        // These stores only return written values, which is all that read uncommitted requires of registers.
         let is_loose = model <= Isolation::ReadUncommitted || model.name().ends_with("uncommitted");
         assert!(valid > 0 && (invalid > 0 || is_loose), "{model}");
     }
 }
 
-/// Histories that are tried in any case.
-const ALWAYS: u64 = 120;
+/// Number of seeds that always run.
+const FIXED_SEEDS: u64 = 120;
 
 #[test]
-fn of_lists_every_verdict_is_that_of_the_definition() {
+fn list_verdicts_match_the_definitions() {
     compare_many(Datatype::ListAppend);
 }
 
 #[test]
-fn of_registers_every_verdict_is_that_of_the_definition() {
+fn register_verdicts_match_the_definitions() {
     compare_many(Datatype::RwRegister);
 }

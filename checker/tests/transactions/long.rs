@@ -1,6 +1,6 @@
-//! Long histories of registers, whose order of versions nobody tells: it is found, or the one violation is.
+//! Long register histories with an unknown version order. The checker must find a valid order or the planted violation.
 
-use checker::generate::{self, Kind as Made, Planted};
+use checker::generate::{self, Kind as GeneratedKind, Planted};
 use checker::transactions::{Datatype, Isolation, Transactional};
 use checker::{
     Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Validity, Value,
@@ -15,13 +15,13 @@ const COUNT: usize = if cfg!(debug_assertions) {
     100_000
 };
 
-fn judged(
+fn check_generated(
     (seed, processes, crashed): (u64, usize, f64),
     planted: Option<Planted>,
     model: Isolation,
 ) -> Validity {
-    let made = generate::History {
-        model: Made::RwRegister,
+    let generator = generate::History {
+        model: GeneratedKind::RwRegister,
         operations: COUNT,
         processes,
         keys: 8,
@@ -30,7 +30,7 @@ fn judged(
         planted,
         seed,
     };
-    let history = made.generate().unwrap();
+    let history = generator.generate().unwrap();
     let started = Instant::now();
     let verdict =
         Transactional::new(Datatype::RwRegister, model).check(&history, Budget::default());
@@ -59,13 +59,17 @@ fn long_histories_of_registers_are_decided() {
             (Some(Planted::G2Item), serializable, Validity::Invalid),
             (Some(Planted::GSingle), snapshot, Validity::Invalid),
         ] {
-            assert_eq!(judged(shape, planted, model), expected, "{shape:?}");
+            assert_eq!(
+                check_generated(shape, planted, model),
+                expected,
+                "{shape:?}"
+            );
         }
     }
 }
 
-/// Each transaction reads from its session's own copy of the registers, which now and then catches up with all that has
-/// committed. That is causally consistent, but far from serializable.
+/// Generates a history that is causally consistent but far from serializable. Each transaction reads from its session's
+/// copy of the registers, which occasionally catches up with all committed writes.
 fn causal_history(transactions: u64) -> History {
     const KEYS: usize = 500;
     const SESSIONS: usize = 10;
@@ -103,7 +107,7 @@ fn causal_history(transactions: u64) -> History {
 
 #[test]
 fn weak_models_use_the_commit_order_of_the_session_levels() {
-    // More transactions than are ever searched as a whole.
+    // This exceeds the limit for solving the history as a single subproblem.
     let history = causal_history(13_000);
     for model in [
         Isolation::MonotonicAtomicView,
@@ -118,7 +122,7 @@ fn weak_models_use_the_commit_order_of_the_session_levels() {
             "{model}: {}",
             verdict.reason
         );
-        let fractured = judged((1, 5, 0.0), Some(Planted::GSingle), model);
+        let fractured = check_generated((1, 5, 0.0), Some(Planted::GSingle), model);
         let is_forbidden = model != Isolation::MonotonicAtomicView;
         assert_eq!(fractured == Validity::Invalid, is_forbidden, "{model}");
     }

@@ -1,4 +1,4 @@
-//! Transactions: scripts with their verdicts, executions made at random against all orders, and great
+//! Tests of the transaction checker: golden scripts, random executions compared with brute force, and very large
 //! histories.
 
 mod brute_force;
@@ -7,7 +7,7 @@ mod cases;
 mod definitions;
 mod execution;
 mod exhaustive;
-mod great;
+mod large;
 mod long;
 mod notation;
 mod random;
@@ -17,16 +17,16 @@ mod scripts;
 use checker::transactions::{Anomaly, Datatype, Isolation, Name, Transactional, verify};
 use checker::{Budget, Checker, History, Verdict};
 
-/// The verdict by a model; every cycle in it is verified.
-fn judge(history: &History, kind: Datatype, model: Isolation) -> Verdict {
+/// Checks a history against a model, and verifies every cycle in the verdict.
+fn check_history(history: &History, kind: Datatype, model: Isolation) -> Verdict {
     let verdict = Transactional::new(kind, model).check(history, Budget::default());
     for anomaly in anomalies(&verdict) {
         if matches!(anomaly.name, Name::Cycle(..)) && anomaly.left_out == 0 {
-            let told = notation::told(history);
+            let script = notation::to_script(history);
             assert_eq!(
                 verify(history, kind, &anomaly),
                 Ok(()),
-                "{anomaly:?}\n{told}"
+                "{anomaly:?}\n{script}"
             );
             assert!(
                 anomaly.steps.iter().all(|step| !step.why.is_empty()),

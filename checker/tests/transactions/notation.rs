@@ -1,8 +1,8 @@
-//! Histories of transactions in a short notation, one transaction a line:
+//! A compact notation for transaction histories, with one transaction per line:
 //!
 //! ```text
 //! 0 1..4 ok append(x, 1) r(y, [1 2])     process, invocation and completion, outcome, steps
-//! 1 2..  info w(x, 1) r(y)               never completed; a read of nothing known
+//! 1 2..  info w(x, 1) r(y)               never completed; the result of the read is unknown
 //! ```
 
 use checker::transactions::Datatype;
@@ -86,8 +86,8 @@ fn step(kind: Datatype, text: &str) -> (Mop, Seen) {
     }
 }
 
-/// A history in the notation, for those who look at a failure.
-pub fn told(history: &History) -> String {
+/// Formats a history in this notation, for failure messages.
+pub fn to_script(history: &History) -> String {
     let line = |operation: &checker::history::Operation<'_>| {
         let Op::Txn { ops } = operation.op() else {
             panic!("only transactions");

@@ -1,9 +1,9 @@
-//! Executions made at random: what is right is found valid, and nothing is reported that some order of
-//! the transactions explains.
+//! Tests on random executions: correct histories are valid, and no history that some serial order explains is reported
+//! as invalid.
 
 use super::brute_force::{Order, is_explained};
+use super::check_history;
 use super::execution::{Plan, Store, execute};
-use super::judge;
 use checker::Validity;
 use checker::transactions::{Datatype, Isolation};
 use rand::{RngExt, SeedableRng};
@@ -27,7 +27,7 @@ fn small(kind: Datatype, store: Store, rng: &mut Pcg64Mcg) -> Plan {
 }
 
 #[test]
-fn what_was_executed_one_after_the_other_is_valid() {
+fn serial_executions_are_valid() {
     for kind in [Datatype::ListAppend, Datatype::RwRegister] {
         for seed in 0..60 {
             let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -37,14 +37,14 @@ fn what_was_executed_one_after_the_other_is_valid() {
                 ..small(kind, Store::Serial, &mut rng)
             };
             let history = execute(plan, &mut rng);
-            let verdict = judge(&history, kind, Isolation::StrictSerializable);
+            let verdict = check_history(&history, kind, Isolation::StrictSerializable);
             assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {verdict:?}");
         }
     }
 }
 
 #[test]
-fn snapshot_isolation_is_never_denied_to_a_store_that_has_it() {
+fn snapshot_executions_satisfy_snapshot_isolation() {
     let mut skewed = 0;
     for kind in [Datatype::ListAppend, Datatype::RwRegister] {
         for seed in 0..60 {
@@ -55,9 +55,9 @@ fn snapshot_isolation_is_never_denied_to_a_store_that_has_it() {
                 ..small(kind, Store::Snapshot, &mut rng)
             };
             let history = execute(plan, &mut rng);
-            let verdict = judge(&history, kind, Isolation::StrongSnapshotIsolation);
+            let verdict = check_history(&history, kind, Isolation::StrongSnapshotIsolation);
             assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {verdict:?}");
-            let strict = judge(&history, kind, Isolation::Serializable);
+            let strict = check_history(&history, kind, Isolation::Serializable);
             skewed += u32::from(strict.valid == Validity::Invalid);
         }
     }
@@ -65,7 +65,7 @@ fn snapshot_isolation_is_never_denied_to_a_store_that_has_it() {
 }
 
 #[test]
-fn of_lists_the_verdict_is_that_of_trying_all_orders() {
+fn list_verdicts_match_brute_force() {
     let mut invalid = 0;
     for seed in 0..4_000 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -73,7 +73,7 @@ fn of_lists_the_verdict_is_that_of_trying_all_orders() {
             [Store::Serial, Store::Snapshot, Store::Sloppy, Store::Sloppy][seed as usize % 4];
         let history = execute(small(Datatype::ListAppend, store, &mut rng), &mut rng);
         for (order, model) in ORDERS {
-            let verdict = judge(&history, Datatype::ListAppend, model);
+            let verdict = check_history(&history, Datatype::ListAppend, model);
             if verdict.valid == Validity::Unknown {
                 assert!(
                     verdict.reason.contains("no list-append transaction"),
@@ -97,7 +97,7 @@ fn of_lists_the_verdict_is_that_of_trying_all_orders() {
 }
 
 #[test]
-fn of_registers_nothing_is_reported_that_some_order_explains() {
+fn register_verdicts_have_no_false_positives() {
     let (mut found, mut missed) = (0, 0);
     for seed in 0..4_000 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -105,7 +105,7 @@ fn of_registers_nothing_is_reported_that_some_order_explains() {
             [Store::Serial, Store::Snapshot, Store::Sloppy, Store::Sloppy][seed as usize % 4];
         let history = execute(small(Datatype::RwRegister, store, &mut rng), &mut rng);
         for (order, model) in ORDERS {
-            let verdict = judge(&history, Datatype::RwRegister, model);
+            let verdict = check_history(&history, Datatype::RwRegister, model);
             let is_explained = is_explained(&history, order);
             match verdict.valid {
                 Validity::Invalid => {

@@ -1,6 +1,6 @@
-//! The verifier accepts what the checker finds (every other test shows it) and nothing that was altered.
+//! The verifier must reject altered witnesses. The other tests show that it accepts the checker's own.
 
-use super::{anomalies, judge, notation};
+use super::{anomalies, check_history, notation};
 use checker::transactions::{Anomaly, Datatype, EdgeKind, Isolation, Refuted, verify};
 use checker::{History, Validity};
 
@@ -12,7 +12,7 @@ fn write_skew() -> (History, Anomaly) {
 3 12..13 fail append(z, 1)
 4 14..  info append(z, 2)";
     let history = notation::history(Datatype::ListAppend, script);
-    let verdict = judge(
+    let verdict = check_history(
         &history,
         Datatype::ListAppend,
         Isolation::StrictSerializable,

@@ -1,13 +1,13 @@
-//! Every script has a model, a history in the [notation](super::notation), `---` and what is said of it.
-//! `UPDATE=1 cargo test -p checker --test transactions` rewrites what is said: read the difference.
+//! Golden tests. Each script has a model, a history in the [notation](super::notation), a `---` line, and the expected
+//! output. `UPDATE=1 cargo test -p checker --test transactions` rewrites the expected output; review the diff.
 
-use super::{anomalies, judge, notation};
+use super::{anomalies, check_history, notation};
 use checker::transactions::Datatype;
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-fn told(script: &str) -> String {
+fn output(script: &str) -> String {
     let mut lines = script.lines().filter(|line| !line.starts_with('#'));
     let model = lines.next().expect("a script names its model");
     let (kind, model) = model
@@ -18,35 +18,35 @@ fn told(script: &str) -> String {
         _ => Datatype::RwRegister,
     };
     let history = notation::history(kind, &lines.collect::<Vec<_>>().join("\n"));
-    let verdict = judge(&history, kind, model.parse().unwrap());
-    let mut told = format!("{}\n", verdict.valid);
+    let verdict = check_history(&history, kind, model.parse().unwrap());
+    let mut output = format!("{}\n", verdict.valid);
     if !verdict.reason.is_empty() {
-        writeln!(told, "{}", verdict.reason).unwrap();
+        writeln!(output, "{}", verdict.reason).unwrap();
     }
     for anomaly in anomalies(&verdict) {
-        writeln!(told, "- {}", anomaly.name).unwrap();
+        writeln!(output, "- {}", anomaly.name).unwrap();
         for step in &anomaly.steps {
-            writeln!(told, "    {}", step.text).unwrap();
+            writeln!(output, "    {}", step.text).unwrap();
             if let Some(edge) = step.edge {
-                writeln!(told, "      {edge}: {}", step.why).unwrap();
+                writeln!(output, "      {edge}: {}", step.why).unwrap();
             }
         }
         if anomaly.steps.iter().all(|step| step.edge.is_none()) {
-            writeln!(told, "      {}", anomaly.why).unwrap();
+            writeln!(output, "      {}", anomaly.why).unwrap();
         }
     }
     for list in ["not", "may_be"] {
         let models: Vec<String> =
             serde_json::from_value(verdict.details[list].clone()).expect("names of models");
-        writeln!(told, "{list}: {}", models.join(", ")).unwrap();
+        writeln!(output, "{list}: {}", models.join(", ")).unwrap();
     }
-    told
+    output
 }
 
 #[test]
 fn every_script_gets_its_verdict() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/transactions/scripts");
-    let mut paths: Vec<_> = fs::read_dir(folder)
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/transactions/scripts");
+    let mut paths: Vec<_> = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
@@ -56,12 +56,12 @@ fn every_script_gets_its_verdict() {
     for path in paths {
         let text = fs::read_to_string(&path).unwrap();
         let (script, expected) = text.split_once("---\n").expect("a script has a line ---");
-        let told = told(script);
+        let output = output(script);
         if std::env::var_os("UPDATE").is_some() {
-            fs::write(&path, format!("{script}---\n{told}")).unwrap();
-        } else if told != expected {
+            fs::write(&path, format!("{script}---\n{output}")).unwrap();
+        } else if output != expected {
             let name = path.file_name().unwrap().to_string_lossy();
-            writeln!(wrong, "{name}\nexpected:\n{expected}found:\n{told}").unwrap();
+            writeln!(wrong, "{name}\nexpected:\n{expected}found:\n{output}").unwrap();
         }
     }
     assert!(wrong.is_empty(), "{wrong}");

@@ -185,7 +185,7 @@ fn generated_histories_are_invalid_only_with_a_planted_violation() {
     ];
     let (code, _, stderr) = place.run(&misfit);
     assert!(
-        code == 254 && stderr.contains("these can: too-many-holders"),
+        code == 254 && stderr.contains("choose one of: too-many-holders"),
         "{stderr}"
     );
 }

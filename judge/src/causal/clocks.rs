@@ -1,10 +1,10 @@
-//! Vector clocks: how many operations of each process are among the causes of an operation.
+//! Vector clocks: for each operation, how many operations of each process causally precede it.
 
 use super::links::{Effects, Links};
 use crate::graph::{in_order, short_circle};
 use crate::meter::{Exhausted, Meter};
 
-/// The clocks of all operations, one beside the other. An operation is not among its own causes.
+/// The vector clocks of all operations, stored contiguously. An operation does not precede itself.
 pub(super) struct Clocks<'l> {
     sessions: usize,
     counts: Vec<u32>,
@@ -13,8 +13,8 @@ pub(super) struct Clocks<'l> {
 
 pub(super) enum Order<'l> {
     Clocks(Clocks<'l>),
-    /// Each causes the next, and the last the first.
-    Circle(Vec<usize>),
+    /// A cycle in the causal order: each operation precedes the next, and the last precedes the first.
+    Cycle(Vec<usize>),
 }
 
 impl<'l> Clocks<'l> {
@@ -24,7 +24,7 @@ impl<'l> Clocks<'l> {
         meter: &mut Meter,
     ) -> Result<Order<'l>, Exhausted> {
         let sessions = links.sessions;
-        meter.stage("looking for the causes of each operation")?;
+        meter.stage("computing vector clocks")?;
         meter.room::<u32>(effects.count() * sessions)?;
         let mut counts = vec![0u32; effects.count() * sessions];
         let pass = |cause: u32, effect: u32, meter: &mut Meter| {
@@ -44,12 +44,12 @@ impl<'l> Clocks<'l> {
                 session_of: &links.session_of,
             }));
         }
-        let circle = short_circle(effects, meter)?.unwrap_or_default();
-        let circle = circle.into_iter().map(|(at, _)| at as usize);
-        Ok(Order::Circle(circle.collect()))
+        let cycle = short_circle(effects, meter)?.unwrap_or_default();
+        let cycle = cycle.into_iter().map(|(at, _)| at as usize);
+        Ok(Order::Cycle(cycle.collect()))
     }
 
-    /// How many operations of a process are among the causes of an operation.
+    /// Returns how many operations of a session causally precede an operation.
     pub fn known(&self, at: usize, session: usize) -> u32 {
         self.counts[at * self.sessions + session]
     }
@@ -64,9 +64,10 @@ fn join(counts: &mut [u32], sessions: usize, cause: usize, effect: usize) {
     let (low, high) = (cause.min(effect) * sessions, cause.max(effect) * sessions);
     let (before, after) = counts.split_at_mut(high);
     let (low, high) = (&mut before[low..low + sessions], &mut after[..sessions]);
-    let (from, to) = match cause < effect {
-        true => (low, high),
-        false => (high, low),
+    let (from, to) = if cause < effect {
+        (low, high)
+    } else {
+        (high, low)
     };
     for (to, from) in to.iter_mut().zip(from) {
         *to = (*to).max(*from);

@@ -1,4 +1,4 @@
-//! Who did what after what, and who read from whom.
+//! Extracts program order and the reads-from relation from a history.
 
 use super::is_nil;
 use crate::findings::registers::{observed, written};
@@ -10,19 +10,20 @@ use crate::{Key, ProcessId, Value};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-/// Operations are given by their places in the history's list of them.
+/// Program order and the reads-from relation. Operations are identified by their index in the history's list of
+/// operations.
 pub(super) struct Links<'a> {
     pub reads: Vec<Read<'a>>,
-    /// Number of processes, which are counted through.
+    /// Number of processes. Each has a dense session id.
     pub sessions: usize,
-    /// Of each operation that takes part, its process and its number there, counted from 1.
+    /// For each relevant operation, its session and its 1-based position in that session.
     pub session_of: Vec<Option<(usize, u32)>>,
-    /// The operations of each process in its order.
+    /// The operations of each session, in program order.
     pub orders: Vec<Vec<usize>>,
     writes: HashMap<&'a Key, Vec<SessionWrites>>,
 }
 
-/// What one operation read in one register before it wrote there itself.
+/// An external read: a read of a register before the same operation wrote to it.
 pub(super) struct Read<'a> {
     pub by: usize,
     pub key: &'a Key,
@@ -30,39 +31,39 @@ pub(super) struct Read<'a> {
     pub source: Source,
 }
 
-/// Where a read value comes from.
+/// The origin of a value that was read.
 pub(super) enum Source {
     Write(usize),
-    /// Nil, of a register that nobody had written.
-    Nobody,
+    /// The initial value, nil.
+    Initial,
     ThinAir {
         why: String,
         by: Option<usize>,
     },
 }
 
-/// The writes of one register by one process: its number there and the place, in order.
+/// The writes to one register by one session, as (position in the session, operation), in program order.
 pub(super) struct SessionWrites {
     pub session: usize,
     writes: Vec<(u32, usize)>,
 }
 
-/// Who wrote a value.
-enum Author {
+/// The writer of a value.
+enum Writer {
     One(usize),
-    /// It was never to be seen.
+    /// The write failed, so its value must never be read.
     Failed(usize),
     Replaced(usize),
     Several(usize, usize),
 }
 
-/// Of each operation those that it causes directly: the next of its process, and those that read what it wrote.
+/// The direct causal successors of each operation: the next operation of its process, and the readers of its writes.
 pub(super) type Effects = Rows<(u32, ())>;
 
-type Authors<'a> = HashMap<(&'a Key, &'a Value), Author>;
+type Writers<'a> = HashMap<(&'a Key, &'a Value), Writer>;
 
 impl SessionWrites {
-    /// The last write among the first `known` operations of the process.
+    /// Returns the last write among the first `known` operations of the session.
     pub fn last_within(&self, known: u32) -> Option<usize> {
         let end = self.writes.partition_point(|(number, _)| *number <= known);
         let (_, at) = self.writes.get(end.checked_sub(1)?)?;
@@ -71,7 +72,7 @@ impl SessionWrites {
 }
 
 impl<'a> Links<'a> {
-    /// An error in words where a value that was read does not name its write.
+    /// Builds the relations. The inner error is a message, returned if a read does not identify its write.
     pub fn find(
         operations: &'a [Operation<'a>],
         meter: &mut Meter,
@@ -83,19 +84,19 @@ impl<'a> Links<'a> {
             orders: Vec::new(),
             writes: HashMap::new(),
         };
-        let authors = match links.find_authors(operations, meter)? {
-            Ok(authors) => authors,
+        let writers = match links.find_writers(operations, meter)? {
+            Ok(writers) => writers,
             Err(unclear) => return Ok(Err(unclear)),
         };
         links.sessions = links.orders.len();
         for (at, operation) in operations.iter().enumerate() {
             for (key, value) in observed(operation) {
                 meter.work(1)?;
-                let source = match source(operations, at, value, authors.get(&(key, value))) {
+                let source = match source(operations, at, value, writers.get(&(key, value))) {
                     Ok(source) => source,
                     Err((one, other)) => {
                         return Ok(Err(format!(
-                            "{value} in key {key} was written by {} and by {}: which one {} read is not clear",
+                            "{value} in key {key} was written by {} and by {}: it is ambiguous which write {} read",
                             who(&operations[one]),
                             who(&operations[other]),
                             who(operation)
@@ -113,14 +114,14 @@ impl<'a> Links<'a> {
         Ok(Ok(links))
     }
 
-    /// Puts the operations into the orders of their processes, and notes who wrote what.
-    fn find_authors(
+    /// Assigns the operations to their sessions, and records the writer of each value.
+    fn find_writers(
         &mut self,
         operations: &'a [Operation<'a>],
         meter: &mut Meter,
-    ) -> Result<Result<Authors<'a>, String>, Exhausted> {
+    ) -> Result<Result<Writers<'a>, String>, Exhausted> {
         let mut numbers: HashMap<ProcessId, usize> = HashMap::new();
-        let mut authors = Authors::new();
+        let mut writers = Writers::new();
         for (at, operation) in operations.iter().enumerate() {
             let mut shown: Vec<(&Key, &Value)> = written(operation.op());
             let takes_part = operation.is_ok() || (operation.is_unknown() && !shown.is_empty());
@@ -128,23 +129,23 @@ impl<'a> Links<'a> {
             meter.work(1 + shown.len())?;
             if let Some((key, _)) = shown.iter().find(|(_, value)| is_nil(value)) {
                 return Ok(Err(format!(
-                    "{} sets key {key} to nil: a read of nil does not say whether it saw that",
+                    "{} sets key {key} to nil: a read of nil could have seen either that write or the initial state",
                     who(operation)
                 )));
             }
-            // Of several writes of a register by one transaction only the last shows.
+            // If a transaction writes a register several times, only its last write is visible.
             let mut last: Vec<&Key> = Vec::with_capacity(shown.len());
             while let Some((key, value)) = shown.pop() {
                 let replaced = last.contains(&key);
                 if !replaced {
                     last.push(key);
                 }
-                let author = match (failed, replaced) {
-                    (true, _) => Author::Failed(at),
-                    (_, true) => Author::Replaced(at),
-                    _ => Author::One(at),
+                let origin = match (failed, replaced) {
+                    (true, _) => Writer::Failed(at),
+                    (_, true) => Writer::Replaced(at),
+                    _ => Writer::One(at),
                 };
-                wrote(authors.entry((key, value)), author);
+                wrote(writers.entry((key, value)), origin);
             }
             let reads = operation.is_ok() && !observed(operation).is_empty();
             if takes_part && (reads || !last.is_empty()) {
@@ -154,10 +155,10 @@ impl<'a> Links<'a> {
                 self.enter(at, session, last);
             }
         }
-        Ok(Ok(authors))
+        Ok(Ok(writers))
     }
 
-    /// The next operation of a process, and the registers that it wrote.
+    /// Appends an operation to its session, and records the registers that it wrote.
     fn enter(&mut self, at: usize, session: usize, written: Vec<&'a Key>) {
         if session == self.orders.len() {
             self.orders.push(Vec::new());
@@ -168,7 +169,7 @@ impl<'a> Links<'a> {
         self.session_of[at] = Some((session, number));
         for key in written {
             let sessions = self.writes.entry(key).or_default();
-            // Most often it is the one that wrote there last.
+            // Search from the back, since it is usually the most recently added session.
             match sessions.iter_mut().rfind(|one| one.session == session) {
                 Some(one) => one.writes.push((number, at)),
                 None => sessions.push(SessionWrites {
@@ -191,55 +192,55 @@ impl<'a> Links<'a> {
         Rows::of(self.session_of.len(), links)
     }
 
-    /// The writes of a register, process by process.
+    /// Returns the writes to a register, grouped by session.
     pub fn writes_of(&self, key: &Key) -> impl Iterator<Item = &SessionWrites> {
         self.writes.get(key).into_iter().flatten()
     }
 }
 
-/// Where the value comes from that an operation read; an error with two that wrote it.
+/// Determines the origin of a value that was read. Fails with two operations that both wrote it.
 fn source(
     operations: &[Operation<'_>],
     reader: usize,
     value: &Value,
-    author: Option<&Author>,
+    origin: Option<&Writer>,
 ) -> Result<Source, (usize, usize)> {
-    let (why, by) = match author {
-        None if is_nil(value) => return Ok(Source::Nobody),
-        None => ("which nobody wrote".to_owned(), None),
-        Some(Author::One(by)) if *by == reader => {
-            ("which it wrote itself only afterwards".to_owned(), None)
+    let (why, by) = match origin {
+        None if is_nil(value) => return Ok(Source::Initial),
+        None => ("which was never written".to_owned(), None),
+        Some(Writer::One(by)) if *by == reader => {
+            ("before writing that value itself".to_owned(), None)
         }
-        Some(Author::One(by)) => return Ok(Source::Write(*by)),
-        Some(Author::Failed(by)) => {
+        Some(Writer::One(by)) => return Ok(Source::Write(*by)),
+        Some(Writer::Failed(by)) => {
             let writer = who(&operations[*by]);
             (format!("but the write of {writer} failed"), Some(*by))
         }
-        Some(Author::Replaced(by)) => {
+        Some(Writer::Replaced(by)) => {
             let writer = who(&operations[*by]);
             let why = format!("which {writer} wrote and replaced in the same transaction");
             (why, Some(*by))
         }
-        Some(Author::Several(one, other)) => return Err((*one, *other)),
+        Some(Writer::Several(one, other)) => return Err((*one, *other)),
     };
     Ok(Source::ThinAir { why, by })
 }
 
-/// Notes who wrote a value. A write that can't have been seen gives way to one that can.
-fn wrote(entry: Entry<'_, (&Key, &Value), Author>, author: Author) {
+/// Records the writer of a value. A visible write takes precedence over a failed or intermediate one.
+fn wrote(entry: Entry<'_, (&Key, &Value), Writer>, origin: Writer) {
     match entry {
         Entry::Vacant(entry) => {
-            entry.insert(author);
+            entry.insert(origin);
         }
         Entry::Occupied(mut entry) => {
             let known = entry.get_mut();
-            *known = match (&*known, author) {
-                (Author::One(one) | Author::Several(one, _), Author::One(other)) => {
-                    Author::Several(*one, other)
+            *known = match (&*known, origin) {
+                (Writer::One(one) | Writer::Several(one, _), Writer::One(other)) => {
+                    Writer::Several(*one, other)
                 }
-                (Author::Failed(_) | Author::Replaced(_), author) => author,
-                (Author::One(one), _) => Author::One(*one),
-                (Author::Several(one, other), _) => Author::Several(*one, *other),
+                (Writer::Failed(_) | Writer::Replaced(_), origin) => origin,
+                (Writer::One(one), _) => Writer::One(*one),
+                (Writer::Several(one, other), _) => Writer::Several(*one, *other),
             };
         }
     }

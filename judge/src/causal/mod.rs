@@ -1,22 +1,19 @@
-//! Causal consistency of registers: whoever sees an effect sees its causes.
+//! Checks causal consistency of registers: a process that observes an effect must also observe its causes.
 //!
-//! An operation causes another if the same process did it before, or if the other read what it wrote, or
-//! through a chain of such steps. Time on the clock causes nothing. Four things must not be (the bad
-//! patterns of causal consistency in Bouajjani, Enea, Guerraoui and Hamza 2017, section 4):
+//! An operation causally precedes another if the same process executed it earlier, if the other read its write, or
+//! transitively through such steps. Real time plays no part. Four patterns are forbidden (the bad patterns of
+//! Bouajjani, Enea, Guerraoui and Hamza 2017, section 4):
 //!
-//! - *cyclic*: an operation causes itself;
-//! - *thin air*: a value is read that nobody wrote, or whose write failed, or that a transaction wrote and
-//!   replaced itself;
-//! - *overwritten*: a write is read though another write of the register was caused by it and causes the
-//!   read;
-//! - *forgotten*: nil is read though a write of the register causes the read.
+//! - *cyclic*: an operation causally precedes itself.
+//! - *thin air*: a read returns a value that was never written, whose write failed, or that its transaction overwrote.
+//! - *overwritten*: a read returns a write although another write to the register lies causally between the two.
+//! - *forgotten*: a read returns nil although a write to the register causally precedes it.
 //!
-//! An operation on several registers is one step: all that it reads it reads at once, all that it writes
-//! appears at once. Where concurrent writes of a register must end up in the same order for everyone,
-//! more is asked for than this.
+//! An operation on several registers is a single step: its reads happen atomically, and so do its writes. Convergence,
+//! which requires all processes to agree on the order of concurrent writes, is not checked.
 //!
-//! Each value that is read must have been written once, so that it names its write; else the verdict is
-//! unknown. `links` finds who read from whom, `clocks` the causes of each operation.
+//! Each value that is read must have been written only once, so that it identifies its write. Otherwise the verdict is
+//! unknown. `links` builds the reads-from relation, and `clocks` computes the causal order.
 
 mod clocks;
 mod links;
@@ -31,16 +28,19 @@ use crate::{History, Op, Ret, Value};
 use clocks::{Clocks, Order};
 use links::{Effects, Links, Source};
 
-/// Judges reads and writes of registers, alone or in transactions, in O(n p log n) time and O(n p) memory for
-/// n operations by p processes.
+/// Checks register reads and writes, including those in transactions, for causal consistency. Takes O(n p log n) time
+/// and O(n p) memory for n operations by p processes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Causal;
 
 const KINDS: &[(&str, &str)] = &[
-    ("cyclic", "operations cause themselves"),
-    ("thin_air", "values were read that were never to be seen"),
-    ("overwritten", "reads saw what had been overwritten"),
-    ("forgotten", "reads forgot what had been written"),
+    ("cyclic", "causal cycles"),
+    (
+        "thin_air",
+        "reads returned values that were never committed",
+    ),
+    ("overwritten", "reads returned overwritten values"),
+    ("forgotten", "reads missed a causally preceding write"),
 ];
 
 impl Checker for Causal {
@@ -57,11 +57,11 @@ impl Checker for Causal {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        examine(history, budget, judge)
+        examine(history, budget, check_operations)
     }
 }
 
-fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
+fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let links = match Links::find(operations, meter)? {
         Ok(links) => links,
         Err(ambiguous) => return Ok(Verdict::unknown(ambiguous)),
@@ -83,10 +83,10 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
     }
     let effects = links.effects();
     match Clocks::compute(&links, &effects, meter)? {
-        Order::Circle(cycle) => findings.add("cyclic", || {
+        Order::Cycle(cycle) => findings.add("cyclic", || {
             let steps: Vec<String> = cycle.iter().map(|at| who(&operations[*at])).collect();
             let text = format!(
-                "operations cause one another in a circle: {}, and again the first",
+                "the causal order has a cycle: {}, and back to the first",
                 steps.join(", then ")
             );
             Case::new(text, cycle.iter().map(|at| &operations[*at]))
@@ -109,7 +109,7 @@ fn judge(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exh
         .with("processes", links.sessions))
 }
 
-/// Looks among the causes of a read for a write that it must have seen instead.
+/// Searches the causal past of a read for a write that it should have returned instead.
 fn compare<'a>(
     operations: &'a [Operation<'a>],
     (links, effects): (&Links<'a>, &Effects),
@@ -119,8 +119,8 @@ fn compare<'a>(
 ) {
     let later = |wrote: Option<usize>| {
         links.writes_of(read.key).find_map(|writes| {
-            // Of the causes of the read, the last write of this process: if any of its writes is too
-            // late, this one is.
+            // Only the session's last write in the causal past of the read matters: if any of its writes supersedes the
+            // value that was read, this one does.
             let known = clocks.known(read.by, writes.session);
             let last = writes.last_within(known)?;
             let too_late = wrote.is_none_or(|wrote| wrote != last && clocks.causes(wrote, last));
@@ -128,7 +128,7 @@ fn compare<'a>(
         })
     };
     let reader = &operations[read.by];
-    let told = |text: String, chains: &[(usize, usize)]| {
+    let describe = |text: String, chains: &[(usize, usize)]| {
         let mut steps: Vec<usize> = Vec::new();
         for (cause, effect) in chains {
             steps.extend(chain(effects, *cause, *effect));
@@ -138,21 +138,21 @@ fn compare<'a>(
             .copied()
             .filter(|at| chains.iter().all(|(from, to)| at != from && at != to))
             .collect();
-        let text = format!("{text}{}", by_way_of(operations, &between));
+        let text = format!("{text}{}", format_path(operations, &between));
         Case::new(text, steps.iter().map(|at| &operations[*at]))
     };
     match read.source {
         Source::ThinAir { .. } => {}
-        Source::Nobody => {
+        Source::Initial => {
             if let Some(last) = later(None) {
                 findings.add("forgotten", || {
                     let text = format!(
-                        "{} read nil in key {}, but what {} wrote there is among its causes",
+                        "{} read nil in key {}, but the write of {} causally precedes the read",
                         who(reader),
                         read.key,
                         who(&operations[last])
                     );
-                    told(text, &[(last, read.by)])
+                    describe(text, &[(last, read.by)])
                 });
             }
         }
@@ -160,7 +160,7 @@ fn compare<'a>(
             if let Some(last) = later(Some(wrote)) {
                 findings.add("overwritten", || {
                     let text = format!(
-                        "{} read {} in key {}, written by {}, but {} overwrote that and is among the causes of the \
+                        "{} read {} in key {}, written by {}, but {} overwrote that value and causally precedes the \
                          read",
                         who(reader),
                         read.value,
@@ -168,29 +168,29 @@ fn compare<'a>(
                         who(&operations[wrote]),
                         who(&operations[last])
                     );
-                    told(text, &[(wrote, last), (last, read.by)])
+                    describe(text, &[(wrote, last), (last, read.by)])
                 });
             }
         }
     }
 }
 
-/// A shortest chain of operations that cause one another, with both ends.
+/// Returns a shortest causal path between two operations, including both ends.
 fn chain(effects: &Effects, cause: usize, effect: usize) -> Vec<usize> {
     let path = graph::shortest(effects, cause as u32, effect as u32);
     let path = path.into_iter().map(|(at, _)| at as usize);
     path.chain([effect]).collect()
 }
 
-/// The steps between cause and effect, in words.
-fn by_way_of(operations: &[Operation<'_>], between: &[usize]) -> String {
-    const NAMED: usize = 6;
-    let named = between.iter().take(NAMED);
+/// Formats the intermediate steps of a causal path.
+fn format_path(operations: &[Operation<'_>], between: &[usize]) -> String {
+    const MAX_NAMED: usize = 6;
+    let named = between.iter().take(MAX_NAMED);
     let steps: Vec<String> = named.map(|at| who(&operations[*at])).collect();
     match between.len() {
         0 => String::new(),
-        1..=NAMED => format!(", by way of {}", steps.join(", ")),
-        n => format!(", by way of {} and {} more", steps.join(", "), n - NAMED),
+        1..=MAX_NAMED => format!(", via {}", steps.join(", ")),
+        n => format!(", via {} and {} more", steps.join(", "), n - MAX_NAMED),
     }
 }
 

@@ -8,7 +8,7 @@
 use crate::history::Operation;
 use crate::linearizability::Linearizable;
 use crate::linearizability::explain::limits;
-use crate::linearizability::explain::possible::Place;
+use crate::linearizability::explain::possible::Placement;
 use crate::model::Model;
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
@@ -52,7 +52,7 @@ pub fn frontier<M: Model>(
     }
     let limits = limits(Instant::now() + TIME_LIMIT, usize::MAX);
     let checker = Linearizable::new(initial.clone(), |_| true);
-    let (places, complete) = checker.places(operations, &stuck, MAX_STATES, limits);
+    let (places, complete) = checker.placements(operations, &stuck, MAX_STATES, limits);
     // Pick the order with the most operations before the culprit, and the shortest one on a tie.
     let longest = places.iter();
     let longest = longest.max_by_key(|place| (place.before, Reverse(place.order.len())))?;
@@ -67,7 +67,7 @@ pub fn frontier<M: Model>(
     let (fitting, states) = places
         .iter()
         .partition::<Vec<_>, _>(|place| place.allows(stuck.op(), ret));
-    let descriptions = |places: Vec<&Place<M>>| {
+    let descriptions = |places: Vec<&Placement<M>>| {
         let mut descriptions: Vec<String> = Vec::new();
         for text in places.iter().map(|place| place.state.describe()) {
             if !descriptions.contains(&text) {

@@ -1,4 +1,4 @@
-//! A bank: transfers between accounts, and reads of all of them.
+//! Generates bank histories: transfers between accounts, and reads of all balances.
 
 use super::Planted;
 use super::script::Script;
@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::sync::Arc;
 
-/// What every account holds at first.
+/// The initial balance of every account.
 const BALANCE: i64 = 100;
 
 pub struct Bank {
@@ -17,12 +17,12 @@ pub struct Bank {
 }
 
 impl Bank {
-    /// At least two accounts.
+    /// Opens `keys` accounts, but at least two.
     pub fn new(keys: usize, store: &mut Store) -> Self {
         let accounts: Arc<[Key]> = (0..keys.max(2)).map(key).collect();
         for account in &*accounts {
             let opened = store.apply(&add(account, BALANCE));
-            opened.expect("an account that holds nothing can be added to");
+            opened.expect("adding to an empty account succeeds");
         }
         Self { accounts }
     }
@@ -56,7 +56,7 @@ impl World for Bank {
     }
 
     fn plant(&mut self, planted: Planted, script: &mut Script<'_>) -> bool {
-        // A read of all before tells the total.
+        // A preceding read of all accounts establishes the total.
         let before = script.change(&self.read());
         let Ret::Map(balances) = &before else {
             return false;

@@ -1,4 +1,4 @@
-//! Sets, logs, queues and stacks.
+//! Generates histories of sets, logs, queues and stacks.
 
 use super::Planted;
 use super::script::Script;
@@ -8,21 +8,21 @@ use crate::{Key, Op, Ret, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// A read of everything becomes the rarer the longer it is, so that a history of n operations stays
-/// within a small multiple of n: a collection of this size is read by one operation in four.
+/// The size at which one operation in four reads the whole collection. Larger collections are read less often, which
+/// keeps the size of a history linear in its number of operations.
 const READ_SIZE: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
-    /// Elements are added, and removed unless every one is new.
+    /// Elements are added, and also removed unless values are unique.
     Set,
     /// Numbers are appended.
     Log,
-    /// The same with new numbers only, and every list is read in the end.
+    /// Like `Log`, but values are unique and every list has a final read.
     Ledger,
 }
 
-/// Sets, or lists that are appended to.
+/// Sets or append-only lists.
 pub struct Collections {
     pub used: Use,
     pub keys: usize,
@@ -56,9 +56,10 @@ impl World for Collections {
             Use::Ledger => values.fresh(),
             _ => values.draw(rng),
         };
-        match removes {
-            true => Op::Remove { key, value },
-            false => self.add(key, value),
+        if removes {
+            Op::Remove { key, value }
+        } else {
+            self.add(key, value)
         }
     }
 
@@ -111,32 +112,32 @@ impl World for Collections {
         true
     }
 
-    fn finale(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let keys = 0..self.keys * usize::from(self.used == Use::Ledger);
         keys.map(|at| Op::List { key: key(at) }).collect()
     }
 }
 
-/// Where values leave.
+/// The end at which values are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// The first in leaves first: a queue.
+    /// First in, first out: a queue.
     Head,
-    /// The last in leaves first: a stack.
+    /// Last in, first out: a stack.
     Top,
 }
 
 /// Queues or stacks.
-pub struct Lines {
+pub struct Queues {
     end: End,
-    /// By key: crashed operations that may have taken a value.
+    /// For each key, the number of crashed operations that may have removed a value.
     crashed_takes: Vec<usize>,
 }
 
-/// Above this length more leave than come.
+/// The length from which removals become more likely than insertions.
 const LENGTH: usize = 12;
 
-impl Lines {
+impl Queues {
     pub fn new(keys: usize, end: End) -> Self {
         Self {
             end,
@@ -160,7 +161,7 @@ impl Lines {
         }
     }
 
-    /// Takes out everything there is, then finds it empty.
+    /// Removes values until a removal finds the collection empty.
     fn drain(&self, at: usize, script: &mut Script<'_>) {
         loop {
             let taken = script.change(&self.take(at));
@@ -173,21 +174,22 @@ impl Lines {
     }
 }
 
-impl World for Lines {
+impl World for Queues {
     fn next(&mut self, _: u32, store: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op {
         let at = rng.random_range(0..self.crashed_takes.len());
         let puts = match store.size(&key(at)) {
             ..LENGTH => 0.5,
             _ => 0.35,
         };
-        match rng.random_bool(puts) {
-            true => self.put(at, values.draw(rng)),
-            false => self.take(at),
+        if rng.random_bool(puts) {
+            self.put(at, values.draw(rng))
+        } else {
+            self.take(at)
         }
     }
 
-    fn ended(&mut self, _worker: u32, op: &Op, fate: Completion) {
-        if fate == Completion::Crashed && matches!(op, Op::Dequeue { .. } | Op::Pop { .. }) {
+    fn completed(&mut self, _worker: u32, op: &Op, outcome: Completion) {
+        if outcome == Completion::Crashed && matches!(op, Op::Dequeue { .. } | Op::Pop { .. }) {
             self.crashed_takes[position(op)] += 1;
         }
     }
@@ -196,7 +198,7 @@ impl World for Lines {
         let at = script.rng.random_range(0..self.crashed_takes.len());
         let (a, b) = (script.values.fresh(), script.values.fresh());
         if planted == Planted::LostWrite {
-            // Crashed operations may have taken all of them but one.
+            // Lose one more value than the crashed operations could have removed.
             for _ in 0..=self.crashed_takes[at] {
                 let lost = script.values.fresh();
                 script.done(self.put(at, lost));

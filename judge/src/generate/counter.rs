@@ -1,4 +1,4 @@
-//! Counters, and sources of unique ids.
+//! Generates histories of counters and of unique id generators.
 
 use super::Planted;
 use super::script::Script;
@@ -14,9 +14,9 @@ pub struct Counters {
 
 #[derive(Clone, Copy, Default)]
 struct Counter {
-    /// What was acknowledged: no later read can show less.
+    /// The sum of the acknowledged additions, which is a lower bound for later reads.
     acknowledged: i64,
-    /// What may have been added: none can show more.
+    /// The sum of all additions that may have taken effect, which is an upper bound for reads.
     possible: i64,
 }
 
@@ -38,13 +38,13 @@ impl World for Counters {
         Op::Add { key, value }
     }
 
-    fn ended(&mut self, _worker: u32, op: &Op, fate: Completion) {
+    fn completed(&mut self, _worker: u32, op: &Op, outcome: Completion) {
         if let Op::Add { value, .. } = op {
             let counter = &mut self.counters[position(op)];
-            if fate == Completion::Ok {
+            if outcome == Completion::Ok {
                 counter.acknowledged += value;
             }
-            if fate != Completion::Fail {
+            if outcome != Completion::Fail {
                 counter.possible += value;
             }
         }
@@ -84,7 +84,7 @@ impl World for Counters {
     }
 }
 
-/// Hands out numbers.
+/// Generators of unique ids.
 pub struct Ids {
     pub keys: usize,
 }

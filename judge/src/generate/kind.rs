@@ -1,38 +1,38 @@
-//! What a generated history is of.
+//! The kinds of history that can be generated.
 
 use super::Planted;
 use std::fmt;
 use std::mem::discriminant;
 use std::str::FromStr;
 
-/// Named like the model that judges it.
+/// A kind of history, named after the model that checks it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// Reads and writes.
     Register,
-    /// Reads, writes and cas.
+    /// Reads, writes and compare-and-set.
     CasRegister,
-    /// Registers of text with deletes and concatenation as well.
+    /// String registers that also support delete and concatenation.
     KeyValue,
     /// Transactions over several registers.
     MultiRegister,
     Mutex,
     FencedLock,
-    /// With so many permits.
+    /// A semaphore with the given number of permits.
     Semaphore(u32),
-    /// Additions of 1 to `values`, and reads.
+    /// Reads, and additions of amounts from 1 to `values`.
     Counter,
-    /// Additions and reads; removals too, unless every element is new.
+    /// Additions and reads, and also removals unless values are unique.
     Set,
     FifoQueue,
     Stack,
     /// Appends and reads of whole lists.
     Log,
-    /// The same with new numbers only, and every list read in the end.
+    /// Like `Log`, but values are unique and every list has a final read.
     Ledger,
     /// Transactions of 1 to 4 appends and reads of lists.
     ListAppend,
-    /// Transactions of 1 to 4 writes and reads of registers, every value new.
+    /// Transactions of 1 to 4 writes and reads of registers, with unique values.
     RwRegister,
     /// Transfers and reads of all accounts.
     Bank,
@@ -40,13 +40,13 @@ pub enum Kind {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no histories of {name:?} can be generated; known: {known}")]
+#[error("cannot generate histories of {name:?}; known models: {known}")]
 pub struct UnknownKind {
     pub name: String,
     pub known: String,
 }
 
-/// One of each with its name, without an argument, and what can go wrong in its histories.
+/// Each kind with its name and the violations that can be planted in its histories.
 const KINDS: [(Kind, &str, &[Planted]); 17] = {
     use Planted::*;
     let register = &[StaleRead, LostWrite, FailedWrite, Phantom];
@@ -108,7 +108,7 @@ const KINDS: [(Kind, &str, &[Planted]); 17] = {
 };
 
 impl Kind {
-    /// One of each.
+    /// All kinds.
     pub const ALL: [Kind; KINDS.len()] = {
         let mut all = [Kind::Register; KINDS.len()];
         let mut at = 0;
@@ -125,12 +125,12 @@ impl Kind {
         row.expect("the table has all kinds")
     }
 
-    /// Without the argument.
+    /// Returns the name without its argument.
     pub fn name(self) -> &'static str {
         self.row().1
     }
 
-    /// What can go wrong in its histories.
+    /// Returns the violations that can be planted in histories of this kind.
     pub fn plantable(self) -> &'static [Planted] {
         self.row().2
     }
@@ -149,7 +149,7 @@ impl fmt::Display for Kind {
 impl FromStr for Kind {
     type Err = UnknownKind;
 
-    /// The name, with `=PERMITS` for a semaphore.
+    /// Parses a name, optionally followed by `=PERMITS` for a semaphore.
     fn from_str(text: &str) -> Result<Self, UnknownKind> {
         let (name, argument) = match text.split_once('=') {
             Some((name, argument)) => (name, Some(argument)),

@@ -1,4 +1,4 @@
-//! Locks and semaphores: each worker is an owner, before and after it crashes.
+//! Generates histories of locks and semaphores. Each worker is an owner, and keeps that identity across crashes.
 
 use super::Planted;
 use super::script::Script;
@@ -12,17 +12,18 @@ pub struct Locks {
     permits: usize,
     fenced: bool,
     locks: Vec<Lock>,
-    /// By worker: the lock that it has, or may have.
+    /// For each worker, the lock that it holds or may hold.
     believed: Vec<Option<usize>>,
 }
 
 #[derive(Clone, Default)]
 struct Lock {
-    /// Workers; one that has two permits is here twice.
+    /// The workers that hold the lock, with one entry per permit.
     holders: Vec<u32>,
     token: i64,
-    /// Crashed operations by worker: they may have let go, or got hold, unseen.
+    /// The workers of crashed acquires, which may have taken the lock.
     crashed_acquires: Vec<u32>,
+    /// Number of crashed releases, which may have freed the lock.
     crashed_releases: usize,
 }
 
@@ -46,18 +47,17 @@ impl Locks {
                 owner: Value::Int(owner),
                 ..
             } => *owner as u32,
-            _ => unreachable!("locks are asked for nothing else, and by workers"),
+            _ => unreachable!("workers only acquire and release locks"),
         }
     }
 
-    /// Acquires in the scene, rightly or not.
+    /// Adds a successful acquire to the script, whether or not the lock is free.
     fn acquire(&mut self, at: usize, worker: u32, script: &mut Script<'_>) {
-        let ret = match self.fenced {
-            true => {
-                self.locks[at].token += 1;
-                Ret::Value(Value::Int(self.locks[at].token))
-            }
-            false => Ret::Done,
+        let ret = if self.fenced {
+            self.locks[at].token += 1;
+            Ret::Value(Value::Int(self.locks[at].token))
+        } else {
+            Ret::Done
         };
         script.ok_by(worker, acquire(at, worker), ret);
     }
@@ -106,28 +106,31 @@ impl World for Locks {
         Applied::Ok(Ret::Value(Value::Int(lock.token)))
     }
 
-    fn ended(&mut self, worker: u32, op: &Op, fate: Completion) {
+    fn completed(&mut self, worker: u32, op: &Op, outcome: Completion) {
         let at = position(op);
         let acquires = matches!(op, Op::Acquire { .. });
-        // After a crash a worker releases until it hears that it holds nothing.
-        let holds = acquires == (fate == Completion::Ok) && (acquires || fate != Completion::Fail);
-        self.believed[worker as usize] = (holds || fate == Completion::Crashed).then_some(at);
-        if fate == Completion::Crashed {
-            match acquires {
-                true => self.locks[at].crashed_acquires.push(worker),
-                false => self.locks[at].crashed_releases += 1,
+        // After a crash, a worker keeps releasing until it learns that it holds nothing.
+        let holds =
+            acquires == (outcome == Completion::Ok) && (acquires || outcome != Completion::Fail);
+        self.believed[worker as usize] = (holds || outcome == Completion::Crashed).then_some(at);
+        if outcome == Completion::Crashed {
+            if acquires {
+                self.locks[at].crashed_acquires.push(worker)
+            } else {
+                self.locks[at].crashed_releases += 1
             }
         }
     }
 
-    fn may_linger(&self, op: &Op) -> bool {
-        // One that got hold after its worker has made sure that it holds nothing would hold for ever.
+    fn may_be_delayed(&self, op: &Op) -> bool {
+        // A delayed acquire could take effect after its worker has stopped releasing, and the lock would then be held
+        // forever.
         matches!(op, Op::Release { .. })
     }
 
     fn plant(&mut self, planted: Planted, script: &mut Script<'_>) -> bool {
         let at = script.rng.random_range(0..self.locks.len());
-        // Everyone lets go first, so that it is certain who holds what.
+        // Release all permits first, so that the state of the lock is unambiguous.
         for worker in std::mem::take(&mut self.locks[at].holders) {
             script.ok_by(worker, release(at, worker), Ret::Done);
             self.believed[worker as usize] = None;
@@ -141,13 +144,13 @@ impl World for Locks {
                 }
             }
             Planted::ForeignRelease => {
-                let excuses = |worker: u32| {
+                let crashed_count = |worker: u32| {
                     let crashed = &self.locks[at].crashed_acquires;
                     crashed.iter().filter(|other| **other == worker).count()
                 };
-                let worker = (0..script.workers()).min_by_key(|worker| excuses(*worker));
+                let worker = (0..script.workers()).min_by_key(|worker| crashed_count(*worker));
                 let Some(worker) = worker else { return false };
-                for _ in 0..=excuses(worker) {
+                for _ in 0..=crashed_count(worker) {
                     script.ok_by(worker, release(at, worker), Ret::Done);
                 }
             }

@@ -1,16 +1,16 @@
-//! Makes histories up: of any length, of many models, valid or with one violation of a chosen kind.
+//! Generates synthetic histories of any length for many models, either valid or with one chosen violation.
 //!
-//! A [`History`] says what is wanted; the same words always give the same events. Clients work on an
-//! object in memory: every operation takes effect at one moment between its invocation and its
-//! completion, so the history is right by construction. A crashed operation takes effect while its
-//! client waits, or later, or never.
+//! A [`History`] holds the parameters, and the same parameters always produce the same events. Simulated clients
+//! operate on in-memory objects. Every operation takes effect at one instant between its invocation and its completion,
+//! so the history is valid by construction. A crashed operation takes effect while its client waits, or later, or
+//! never.
 //!
-//! A planted violation is a short scene, in the middle unless told otherwise: everyone falls silent, then a few operations end
-//! as they never may, then the run goes on. A scene takes the crashed operations before it into account,
-//! so that none of them can excuse it.
+//! A planted violation is a short script, placed in the middle by default. All clients finish their operations, a few
+//! operations complete with impossible results, and the run continues. The script accounts for earlier crashed
+//! operations, so that none of them can explain the violation.
 //!
-//! `kind` and `planted` are the vocabulary, `run` is the clients, `world` what they work on; the objects
-//! are in `registers`, `collections`, `counter`, `locks`, `transactions` and `bank`.
+//! `kind` and `planted` define the options, `run` simulates the clients, and `world` is the interface to the objects.
+//! The objects are in `registers`, `collections`, `counter`, `locks`, `transactions` and `bank`.
 //!
 //! ```
 //! use shakedown_judge::generate::{History, Kind, Planted};
@@ -46,39 +46,39 @@ pub use planted::{Planted, UnknownPlanted};
 use crate::Event;
 use crate::history::Header;
 
-/// What history to make.
+/// The parameters of a synthetic history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History {
     pub model: Kind,
-    /// Operations to invoke; those of a planted scene come on top.
+    /// Number of operations to invoke, not counting those of a planted violation.
     pub operations: usize,
-    /// Clients that work at the same time, mostly all of them.
+    /// Number of concurrent clients. Nearly all of them are busy at any time.
     pub processes: usize,
-    /// Objects in use at a time.
+    /// Number of objects in use at a time.
     pub keys: usize,
-    /// How many different values are written; 0: every written value is new.
+    /// Number of distinct values to write. 0 makes every value unique.
     pub values: usize,
-    /// Share of the operations whose outcome stays unknown, from 0 to 1.
+    /// Fraction of the operations that are indeterminate, from 0 to 1.
     pub crashed: f64,
-    /// What goes wrong in the middle.
+    /// The violation to plant, if any.
     pub planted: Option<Planted>,
     pub seed: u64,
 }
 
-/// Why such a history can't be made.
+/// The reason why a history cannot be generated.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum CannotGenerate {
     #[error("operations, processes and keys must be at least 1")]
     Empty,
-    #[error("the crashed share is {0}, but must be from 0 to 1")]
+    #[error("the fraction of crashed operations is {0}, but must be between 0 and 1")]
     Crashed(f64),
-    #[error("{planted} can't be planted in a history of {kind}; these can: {possible}")]
+    #[error("cannot plant {planted} in a {kind} history; choose one of: {possible}")]
     Misfit {
         planted: Planted,
         kind: Kind,
         possible: String,
     },
-    #[error("{planted} found no place; it takes at least two processes and two values")]
+    #[error("cannot plant {planted}: it needs at least two processes and two values")]
     NoPlace { planted: Planted },
 }
 
@@ -98,7 +98,7 @@ impl Default for History {
 }
 
 impl History {
-    /// The history with its header.
+    /// Generates the history, including its header.
     pub fn generate(&self) -> Result<crate::History, CannotGenerate> {
         let mut events = Vec::with_capacity(2 * self.operations + 64);
         self.stream(|event| events.push(event))?;
@@ -109,12 +109,12 @@ impl History {
         })
     }
 
-    /// Hands over the events one by one, for histories that need not fit into memory.
+    /// Passes the events to `take` one at a time, so that the history need not fit in memory.
     pub fn stream(&self, take: impl FnMut(Event)) -> Result<(), CannotGenerate> {
         self.stream_planting_after(self.operations / 2, take)
     }
 
-    /// As [`stream`](Self::stream), with the violation after so many operations instead of in the middle.
+    /// Like [`stream`](Self::stream), but plants the violation after the given number of operations.
     pub fn stream_planting_after(
         &self,
         operations: usize,
@@ -140,7 +140,7 @@ impl History {
         run::Run::new(self, take).run(operations.min(self.operations))
     }
 
-    /// The first line of its file.
+    /// Returns the header line of the history file.
     pub fn header(&self) -> Header {
         Header {
             version: crate::history::jsonl::VERSION,

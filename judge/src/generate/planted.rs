@@ -1,47 +1,47 @@
-//! What can go wrong in a generated history.
+//! The violations that can be planted in a generated history.
 
 use crate::names::named;
 
 named! {
     /// A kind of violation.
     pub enum Planted {
-        /// A read shows what was there before an acknowledged change.
+        /// A read returns the state from before an acknowledged write.
         StaleRead = "stale-read",
-        /// An acknowledged change is gone for good.
+        /// An acknowledged write is permanently lost.
         LostWrite = "lost-write",
-        /// Two cas succeed from one value.
+        /// Two compare-and-set operations from the same value both succeed.
         SplitBrainCas = "split-brain-cas",
-        /// A change that was declared failed is seen.
+        /// A write that was reported as failed is visible.
         FailedWrite = "failed-write",
-        /// Something is seen that nobody ever wrote.
+        /// A read returns a value that was never written.
         Phantom = "phantom",
-        /// Something is there, or is handed out, twice.
+        /// A value is stored or returned twice.
         Duplicate = "duplicate",
-        /// Two things come out in the wrong order.
+        /// Two values are returned in the wrong order.
         Reorder = "reorder",
-        /// A lock is handed out while no permit is left.
+        /// A lock is granted although no permit is free.
         TooManyHolders = "too-many-holders",
-        /// A lock is released by one who does not hold it.
+        /// A lock is released by a client that does not hold it.
         ForeignRelease = "foreign-release",
-        /// A lock comes with the fencing token of an earlier holder.
+        /// A lock is granted with the fencing token of an earlier holder.
         StaleToken = "stale-token",
-        /// A read sees one half of a transaction.
+        /// A read sees only part of a transaction.
         TornRead = "torn-read",
-        /// Two transactions overwrite one another (Adya 1999, as are the others that begin with G).
+        /// Two transactions overwrite each other. This and the other G names are from Adya (1999).
         G0 = "g0",
-        /// An aborted transaction is seen.
+        /// A write of an aborted transaction is read.
         G1a = "g1a",
-        /// A state in the middle of a transaction is seen.
+        /// An intermediate write of a transaction is read.
         G1b = "g1b",
-        /// Two transactions each see the other.
+        /// Two transactions each read a write of the other.
         G1c = "g1c",
-        /// A transaction sees one effect of another and misses another one.
+        /// A transaction sees one write of another transaction and misses a second.
         GSingle = "g-single",
-        /// Two transactions each miss the other (write skew).
+        /// Two transactions each miss a write of the other (write skew).
         G2Item = "g2-item",
-        /// Two transactions change the same state, and neither sees the other.
+        /// Two transactions update the same version, and neither sees the other.
         LostUpdate = "lost-update",
-        /// A transaction does not see its own effect.
+        /// A transaction does not see its own write.
         Internal = "internal",
     }
 

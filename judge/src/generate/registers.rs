@@ -1,4 +1,4 @@
-//! Registers: of numbers, or of texts that can be deleted and lengthened.
+//! Generates histories of integer registers, and of string registers that support delete and append.
 
 use super::Planted;
 use super::script::Script;
@@ -19,9 +19,9 @@ pub enum Use {
 
 pub struct Registers {
     used: Use,
-    /// By key: crashed operations that write a value. Each could bring it back once.
+    /// For each key, the number of crashed writes of each value. Each of them could restore that value once.
     crashed: Vec<HashMap<Value, usize>>,
-    /// The texts for the values that come again.
+    /// Cached strings for the values that repeat.
     texts: Vec<Arc<str>>,
 }
 
@@ -38,10 +38,10 @@ impl Registers {
         if self.used != Use::Texts {
             return Value::Int(number);
         }
-        // Small numbers come again where values are not unique.
-        const KEPT_MAX: usize = 1_000;
+        // Cache only small numbers, which repeat unless values are unique.
+        const MAX_CACHED: usize = 1_000;
         let at = number as usize;
-        if at >= KEPT_MAX {
+        if at >= MAX_CACHED {
             return Value::Text(format!("v{number}").into());
         }
         while self.texts.len() <= at {
@@ -56,7 +56,7 @@ impl Registers {
         self.value(number)
     }
 
-    /// A value that few crashed operations could bring back, how many could, and another value.
+    /// Returns the value with the fewest crashed writes, the number of those writes, and a different value.
     fn pair(&mut self, at: usize, script: &mut Script<'_>) -> Option<(Value, usize, Value)> {
         if script.values.are_unique() {
             let (a, b) = (script.values.fresh(), script.values.fresh());
@@ -64,10 +64,10 @@ impl Registers {
         }
         let candidates = (0..script.values.distinct().min(1_000)).map(|number| self.value(number));
         let candidates: Vec<Value> = candidates.collect();
-        let excuses = |value: &Value| self.crashed[at].get(value).copied().unwrap_or(0);
-        let best = candidates.iter().min_by_key(|value| excuses(value))?;
+        let crashed_count = |value: &Value| self.crashed[at].get(value).copied().unwrap_or(0);
+        let best = candidates.iter().min_by_key(|value| crashed_count(value))?;
         let other = candidates.iter().find(|value| *value != best)?;
-        Some((best.clone(), excuses(best), other.clone()))
+        Some((best.clone(), crashed_count(best), other.clone()))
     }
 }
 
@@ -95,17 +95,18 @@ impl World for Registers {
             return Op::Concat { key, suffix };
         }
         let to = self.draw(rng, values);
-        // What is there now often still is when the cas arrives.
-        let from = match values.are_unique() || rng.random_bool(0.5) {
-            true => store.register(&key),
-            false => self.draw(rng, values),
+        // Expect the current value, which is often still there when the CAS takes effect.
+        let from = if values.are_unique() || rng.random_bool(0.5) {
+            store.register(&key)
+        } else {
+            self.draw(rng, values)
         };
         Op::Cas { key, from, to }
     }
 
-    fn ended(&mut self, _worker: u32, op: &Op, fate: Completion) {
+    fn completed(&mut self, _worker: u32, op: &Op, outcome: Completion) {
         if let (Completion::Crashed, Op::Write { value, .. } | Op::Cas { to: value, .. }) =
-            (fate, op)
+            (outcome, op)
         {
             let crashed = &mut self.crashed[position(op)];
             *crashed.entry(value.clone()).or_default() += 1;
@@ -128,7 +129,7 @@ impl World for Registers {
             script.ok(read(), Ret::Value(fresh));
             return true;
         }
-        let Some((a, excuses, b)) = self.pair(at, script) else {
+        let Some((a, crashed_count, b)) = self.pair(at, script) else {
             return false;
         };
         script.done(write(&a));
@@ -136,7 +137,7 @@ impl World for Registers {
         let held = match planted {
             Planted::StaleRead => {
                 script.done(write(&b));
-                for _ in 0..excuses {
+                for _ in 0..crashed_count {
                     script.ok(read(), seen(&a));
                     script.ok(read(), seen(&b));
                 }
@@ -144,7 +145,7 @@ impl World for Registers {
                 b
             }
             Planted::LostWrite => {
-                for _ in 0..=excuses {
+                for _ in 0..=crashed_count {
                     script.done(write(&b));
                     script.ok(read(), seen(&a));
                 }
@@ -157,7 +158,7 @@ impl World for Registers {
                     to: b.clone(),
                 };
                 script.both((cas(), Ret::Done), (cas(), Ret::Done));
-                for _ in 0..excuses {
+                for _ in 0..crashed_count {
                     script.done(cas());
                 }
                 b

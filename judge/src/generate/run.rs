@@ -1,4 +1,4 @@
-//! The clients of a generated history, one step at a time.
+//! Simulates the clients of a generated history, one step at a time.
 
 use super::script::Script;
 use super::world::{self, Applied, Completion, Values, World};
@@ -8,11 +8,11 @@ use crate::{Event, Op, Phase, ProcessId, Reason, Ret};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
-/// A crashed operation that still may take effect does so in about so many steps.
-const LINGER_STEPS: u32 = 64;
+/// Average number of steps between the delayed effects of crashed operations.
+const DELAY_STEPS: u32 = 64;
 
-/// How often a scene may say "not now".
-const ATTEMPTS: usize = 1_000;
+/// Maximum number of attempts to plant the violation.
+const MAX_ATTEMPTS: usize = 1_000;
 
 pub struct Run<'h, F> {
     plan: &'h History,
@@ -21,30 +21,30 @@ pub struct Run<'h, F> {
     values: Values,
     store: Store,
     world: Box<dyn World>,
-    /// The process on each worker's seat.
+    /// The current process of each worker.
     processes: Vec<ProcessId>,
     next_process: u64,
     idle: Vec<u32>,
     busy: Vec<Busy>,
-    /// Crashed operations that have not taken effect yet.
-    lingering: Vec<Op>,
+    /// Crashed operations that will take effect later.
+    delayed: Vec<Op>,
     index: u64,
     time: u64,
 }
 
-/// A worker in the middle of an operation.
+/// A worker with a pending operation.
 struct Busy {
     worker: u32,
     op: Op,
     crashes: bool,
-    /// What it came to, once it has taken effect.
+    /// The result, once the operation has taken effect.
     result: Option<Result<Ret, Reason>>,
 }
 
 impl<'h, F: FnMut(Event)> Run<'h, F> {
     pub fn new(plan: &'h History, take: F) -> Self {
         let processes = plan.processes as u64;
-        let (world, store) = world::of(plan);
+        let (world, store) = world::create(plan);
         Self {
             plan,
             take,
@@ -56,13 +56,13 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
             next_process: processes,
             idle: (0..plan.processes as u32).collect(),
             busy: Vec::with_capacity(plan.processes),
-            lingering: Vec::new(),
+            delayed: Vec::new(),
             index: 0,
             time: 0,
         }
     }
 
-    /// `plant_after`: how many operations come before the violation, at least.
+    /// Runs the simulation. At least `plant_after` operations precede the violation.
     pub fn run(mut self, plant_after: usize) -> Result<(), CannotGenerate> {
         let mut plant_at = match self.plan.planted {
             Some(_) => plant_after,
@@ -71,20 +71,20 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         let mut attempts = 0;
         let mut invoked = 0;
         loop {
-            let scene_due = invoked >= plant_at;
-            if scene_due && self.busy.is_empty() {
-                if self.play() {
+            let plant_due = invoked >= plant_at;
+            if plant_due && self.busy.is_empty() {
+                if self.try_plant() {
                     plant_at = usize::MAX;
                     continue;
                 }
                 attempts += 1;
-                if attempts == ATTEMPTS || invoked == self.plan.operations {
+                if attempts == MAX_ATTEMPTS || invoked == self.plan.operations {
                     break;
                 }
                 plant_at = invoked + 1;
                 continue;
             }
-            let invokes = !scene_due && invoked < self.plan.operations && !self.idle.is_empty();
+            let invokes = !plant_due && invoked < self.plan.operations && !self.idle.is_empty();
             if invokes && (self.busy.is_empty() || self.rng.random_bool(0.5)) {
                 self.invoke();
                 invoked += 1;
@@ -93,8 +93,8 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
             } else {
                 break;
             }
-            if !self.lingering.is_empty() && self.rng.random_ratio(1, LINGER_STEPS) {
-                self.let_linger();
+            if !self.delayed.is_empty() && self.rng.random_ratio(1, DELAY_STEPS) {
+                self.apply_delayed();
             }
         }
         if plant_at != usize::MAX
@@ -102,7 +102,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         {
             return Err(CannotGenerate::NoPlace { planted });
         }
-        for op in self.world.finale() {
+        for op in self.world.final_reads() {
             if let Applied::Ok(ret) = self.world.apply(&op, &mut self.store) {
                 let worker = self.idle[0];
                 self.record(worker, Phase::Invoke, op.clone());
@@ -127,13 +127,13 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         });
     }
 
-    /// Lets some open operation take effect, or end. Nothing waits any longer when nobody `invokes`: what
-    /// it waits for would not come.
+    /// Applies or completes a random pending operation. Set `gives_up` when nothing more is being invoked: a blocked
+    /// operation then fails, because it would otherwise wait forever.
     fn proceed(&mut self, gives_up: bool) {
         let at = self.rng.random_range(0..self.busy.len());
         let busy = &mut self.busy[at];
-        let lingers = busy.crashes && busy.result.is_none() && self.rng.random_bool(0.5);
-        if busy.result.is_none() && !lingers {
+        let is_delayed = busy.crashes && busy.result.is_none() && self.rng.random_bool(0.5);
+        if busy.result.is_none() && !is_delayed {
             busy.result = match self.world.apply(&busy.op, &mut self.store) {
                 Applied::Ok(ret) => Some(Ok(ret)),
                 Applied::Fail(reason) => Some(Err(reason)),
@@ -156,18 +156,18 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
                 Err(reason) => Phase::Fail(reason),
             },
             result => {
-                if result.is_none() && self.world.may_linger(&op) && self.rng.random_bool(0.5) {
-                    self.lingering.push(op.clone());
+                if result.is_none() && self.world.may_be_delayed(&op) && self.rng.random_bool(0.5) {
+                    self.delayed.push(op.clone());
                 }
                 Phase::Info(Reason::new("timeout"))
             }
         };
-        let fate = match phase {
+        let outcome = match phase {
             Phase::Ok(_) => Completion::Ok,
             Phase::Fail(_) => Completion::Fail,
             _ => Completion::Crashed,
         };
-        self.world.ended(worker, &op, fate);
+        self.world.completed(worker, &op, outcome);
         self.record(worker, phase, op);
         if crashes {
             self.processes[worker as usize] = ProcessId(self.next_process);
@@ -176,28 +176,28 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         self.idle.push(worker);
     }
 
-    fn let_linger(&mut self) {
-        let at = self.rng.random_range(0..self.lingering.len());
-        let applied = self.world.apply(&self.lingering[at], &mut self.store);
+    fn apply_delayed(&mut self) {
+        let at = self.rng.random_range(0..self.delayed.len());
+        let applied = self.world.apply(&self.delayed[at], &mut self.store);
         if !matches!(applied, Applied::Wait) {
-            self.lingering.swap_remove(at);
+            self.delayed.swap_remove(at);
         }
     }
 
-    /// The planted violation; false: not now.
-    fn play(&mut self) -> bool {
+    /// Tries to plant the violation. Returns false if that is not possible at this point.
+    fn try_plant(&mut self) -> bool {
         let Some(planted) = self.plan.planted else {
             return true;
         };
         let workers = self.processes.len() as u32;
         let (store, rng, values) = (&mut self.store, &mut self.rng, &mut self.values);
         let mut script = Script::new(workers, store, values, rng);
-        let played = self.world.plant(planted, &mut script);
-        let lines = if played { script.lines } else { Vec::new() };
+        let is_planted = self.world.plant(planted, &mut script);
+        let lines = if is_planted { script.lines } else { Vec::new() };
         for line in lines {
             self.record(line.worker, line.phase, line.op);
         }
-        played
+        is_planted
     }
 
     fn record(&mut self, worker: u32, phase: Phase, op: Op) {

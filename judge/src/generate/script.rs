@@ -1,11 +1,11 @@
-//! The scene of a planted violation: a few operations one after the other, or side by side.
+//! Builds the short sequence of operations that makes up a planted violation.
 
 use super::world::Values;
 use crate::store::Store;
 use crate::{Op, Phase, Reason, Ret};
 use rand_pcg::Pcg64;
 
-/// An event of the scene, by a worker.
+/// An event of the script, and the worker that it belongs to.
 pub struct Line {
     pub worker: u32,
     pub phase: Phase,
@@ -38,17 +38,18 @@ impl<'r> Script<'r> {
         }
     }
 
-    /// Lets an operation take effect that no client asked for, so that what comes later goes on from there.
+    /// Applies an operation to the store without recording it, so that the rest of the history continues from that
+    /// state.
     pub fn change(&mut self, op: &Op) -> Ret {
         let applied = self.store.apply(op);
-        applied.expect("a scene changes only what can be changed")
+        applied.expect("a script applies only valid operations")
     }
 
     pub fn workers(&self) -> u32 {
         self.workers
     }
 
-    /// The workers take turns.
+    /// Returns the next worker in round-robin order.
     pub fn turn(&mut self) -> u32 {
         let worker = self.next;
         self.next = (self.next + 1) % self.workers;
@@ -75,7 +76,7 @@ impl<'r> Script<'r> {
         self.line(worker, Phase::Fail(Reason::new("rejected")), op);
     }
 
-    /// Two operations at the same time; one after the other where there is one worker only.
+    /// Adds two concurrent operations, or two sequential ones if there is only one worker.
     pub fn both(&mut self, first: (Op, Ret), second: (Op, Ret)) {
         if self.workers == 1 {
             self.ok(first.0, first.1);

@@ -42,7 +42,7 @@ fn the_same_seed_gives_the_same_history_and_another_gives_another() {
 }
 
 #[test]
-fn every_planted_violation_finds_its_place() {
+fn every_violation_can_be_planted() {
     for kind in Kind::ALL {
         for planted in kind.plantable() {
             let wanted = History {
@@ -59,14 +59,14 @@ fn every_planted_violation_finds_its_place() {
 }
 
 #[test]
-fn what_can_not_be_made_is_refused_with_the_reason() {
+fn invalid_parameters_are_rejected_with_a_reason() {
     let refused = |wanted: History| wanted.generate().unwrap_err().to_string();
     assert_eq!(
         refused(History {
             planted: Some(Planted::G0),
             ..small(Kind::Mutex, 0)
         }),
-        "g0 can't be planted in a history of mutex; these can: too-many-holders, foreign-release"
+        "cannot plant g0 in a mutex history; choose one of: too-many-holders, foreign-release"
     );
     assert_eq!(
         refused(History {
@@ -74,7 +74,7 @@ fn what_can_not_be_made_is_refused_with_the_reason() {
             planted: Some(Planted::StaleRead),
             ..small(Kind::Register, 0)
         }),
-        "stale-read found no place; it takes at least two processes and two values"
+        "cannot plant stale-read: it needs at least two processes and two values"
     );
     let empty = History {
         keys: 0,
@@ -91,7 +91,7 @@ fn what_can_not_be_made_is_refused_with_the_reason() {
 }
 
 #[test]
-fn without_repetition_every_written_value_is_new() {
+fn zero_distinct_values_makes_every_value_unique() {
     let wanted = History {
         values: 0,
         operations: 2_000,
@@ -107,16 +107,16 @@ fn without_repetition_every_written_value_is_new() {
 }
 
 #[test]
-fn clients_work_at_the_same_time() {
+fn clients_run_concurrently() {
     let history = small(Kind::Register, 2).generate().unwrap();
     let mut open = 0;
-    let mut most = 0;
+    let mut max_open = 0;
     for event in &history.events {
         match event.phase {
             Phase::Invoke => open += 1,
             _ => open -= 1,
         }
-        most = most.max(open);
+        max_open = max_open.max(open);
     }
-    assert_eq!(most, 5);
+    assert_eq!(max_open, 5);
 }

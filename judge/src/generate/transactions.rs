@@ -1,4 +1,4 @@
-//! Transactions over lists or registers, each at one moment.
+//! Generates histories of atomic transactions over lists or registers.
 
 use super::Planted;
 use super::script::Script;
@@ -9,11 +9,11 @@ use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::sync::Arc;
 
-/// Steps of a transaction.
-const STEPS_MAX: usize = 4;
+/// Maximum number of steps in a transaction.
+const MAX_STEPS: usize = 4;
 
-/// A list gets so many numbers, then another takes its place: so reads stay short.
-const APPENDS_MAX: u32 = 32;
+/// Number of appends after which a list is replaced by a new one, which keeps reads short.
+const MAX_APPENDS: u32 = 32;
 
 fn txn(steps: impl IntoIterator<Item = Mop>) -> Op {
     Op::Txn {
@@ -25,10 +25,10 @@ fn seen(steps: impl IntoIterator<Item = Seen>) -> Ret {
     Ret::Txn(steps.into_iter().collect())
 }
 
-/// List-append and rw-register: every written number is new.
+/// List-append and rw-register transactions, with unique values.
 pub struct Transactions {
     lists: bool,
-    /// The keys in use, and how often each was written.
+    /// The keys in use, each with its number of writes.
     keys: Vec<(i64, u32)>,
     next_key: i64,
 }
@@ -50,20 +50,22 @@ impl Transactions {
 
     fn write(&self, key: i64, value: i64) -> Mop {
         let key = Key::Int(key);
-        match self.lists {
-            true => Mop::Append { key, value },
-            false => Mop::Write {
+        if self.lists {
+            Mop::Append { key, value }
+        } else {
+            Mop::Write {
                 key,
                 value: Value::Int(value),
-            },
+            }
         }
     }
 
-    /// What a read shows of the numbers written to a key.
+    /// Returns the result of reading a key after these values were written to it.
     fn shown(&self, written: &[i64]) -> Seen {
-        match self.lists {
-            true => Seen::List(written.into()),
-            false => Seen::Value(written.last().copied().map_or(Value::Nil, Value::Int)),
+        if self.lists {
+            Seen::List(written.into())
+        } else {
+            Seen::Value(written.last().copied().map_or(Value::Nil, Value::Int))
         }
     }
 }
@@ -74,7 +76,7 @@ fn read(key: i64) -> Mop {
 
 impl World for Transactions {
     fn next(&mut self, _: u32, _: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op {
-        let steps = rng.random_range(1..=STEPS_MAX);
+        let steps = rng.random_range(1..=MAX_STEPS);
         let mut ops = Vec::with_capacity(steps);
         for _ in 0..steps {
             let at = rng.random_range(0..self.keys.len());
@@ -85,14 +87,14 @@ impl World for Transactions {
             }
             ops.push(self.write(key, values.fresh()));
             self.keys[at].1 += 1;
-            if self.lists && self.keys[at].1 == APPENDS_MAX {
+            if self.lists && self.keys[at].1 == MAX_APPENDS {
                 self.keys[at] = (self.fresh_key(), 0);
             }
         }
         Op::Txn { ops: ops.into() }
     }
 
-    /// Scenes play on keys of their own.
+    /// Plants the violation on fresh keys.
     fn plant(&mut self, planted: Planted, script: &mut Script<'_>) -> bool {
         let (x, y) = (self.fresh_key(), self.fresh_key());
         let mut fresh = || script.values.fresh();
@@ -165,7 +167,7 @@ impl World for Transactions {
     }
 }
 
-/// Transactions over registers that are written again, beside single reads and writes.
+/// Transactions, single reads and single writes on registers whose values may repeat.
 pub struct MultiRegister {
     pub keys: usize,
 }
@@ -188,18 +190,21 @@ impl World for MultiRegister {
             },
             2 | 3 => {
                 let first = rng.random_range(0..self.keys);
-                let count = rng.random_range(1..=self.keys.min(STEPS_MAX));
+                let count = rng.random_range(1..=self.keys.min(MAX_STEPS));
                 let keys = (first..first + count).map(|at| key(at % self.keys));
                 Op::ReadAll {
                     keys: keys.collect(),
                 }
             }
             _ => {
-                let steps = 1..=rng.random_range(1..=STEPS_MAX);
+                let steps = 1..=rng.random_range(1..=MAX_STEPS);
                 let steps: Arc<[Mop]> = steps
-                    .map(|_| match rng.random_bool(0.5) {
-                        true => Mop::Read { key: drawn(rng) },
-                        false => write(&drawn(rng), values.draw(rng)),
+                    .map(|_| {
+                        if rng.random_bool(0.5) {
+                            Mop::Read { key: drawn(rng) }
+                        } else {
+                            write(&drawn(rng), values.draw(rng))
+                        }
                     })
                     .collect();
                 Op::Txn { ops: steps }

@@ -1,7 +1,7 @@
-//! What generated clients ask of a [`Store`], and how it can be caught being wrong.
+//! The interface of a simulated data type: which operations clients send to a [`Store`], and how to plant a violation.
 
 use super::bank::Bank;
-use super::collections::{self, Collections, End, Lines};
+use super::collections::{self, Collections, End, Queues};
 use super::counter::{Counters, Ids};
 use super::locks::Locks;
 use super::registers::{self, Registers};
@@ -13,16 +13,16 @@ use crate::{Key, Op, Reason, Ret};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// What an operation comes to.
+/// The result of applying an operation.
 pub enum Applied {
     Ok(Ret),
-    /// It certainly does nothing.
+    /// The operation failed and had no effect.
     Fail(Reason),
-    /// It can't take effect yet.
+    /// The operation is blocked and cannot take effect yet.
     Wait,
 }
 
-/// How a client saw its operation end.
+/// The outcome of an operation as its client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Completion {
     Ok,
@@ -30,9 +30,9 @@ pub enum Completion {
     Crashed,
 }
 
-/// All objects of a history. A worker is the seat of a client: its process is replaced when it crashes.
+/// All objects of a history. A worker is a client slot, whose process is replaced after a crash.
 pub trait World {
-    /// What a worker asks for next.
+    /// Chooses a worker's next operation.
     fn next(&mut self, worker: u32, store: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op;
 
     fn apply(&mut self, op: &Op, store: &mut Store) -> Applied {
@@ -42,25 +42,25 @@ pub trait World {
         }
     }
 
-    /// Told of every end, so that a scene knows what could excuse it.
-    fn ended(&mut self, _worker: u32, _op: &Op, _fate: Completion) {}
+    /// Called on every completion, so that `plant` can account for the crashed operations.
+    fn completed(&mut self, _worker: u32, _op: &Op, _outcome: Completion) {}
 
-    /// Whether a crashed operation may take effect after its client has gone.
-    fn may_linger(&self, _op: &Op) -> bool {
+    /// Returns whether a crashed operation may take effect after its client has given up.
+    fn may_be_delayed(&self, _op: &Op) -> bool {
         true
     }
 
-    /// Writes the scene that shows the violation; false: not now.
+    /// Writes the violation into the script. Returns false if that is not possible at this point.
     fn plant(&mut self, planted: Planted, script: &mut Script<'_>) -> bool;
 
-    /// What is asked last.
-    fn finale(&self) -> Vec<Op> {
+    /// Returns the final reads.
+    fn final_reads(&self) -> Vec<Op> {
         Vec::new()
     }
 }
 
-/// The objects of a history, as they are at first.
-pub fn of(history: &History) -> (Box<dyn World>, Store) {
+/// Creates the objects of a history in their initial state.
+pub fn create(history: &History) -> (Box<dyn World>, Store) {
     let keys = history.keys;
     let mut store = Store::of(match history.model {
         Kind::Counter => Shape::Counter,
@@ -81,8 +81,8 @@ pub fn of(history: &History) -> (Box<dyn World>, Store) {
         Kind::Semaphore(permits) => locks(permits, false),
         Kind::Counter => Box::new(Counters::new(keys)),
         Kind::Set => collections(collections::Use::Set),
-        Kind::FifoQueue => Box::new(Lines::new(keys, End::Head)),
-        Kind::Stack => Box::new(Lines::new(keys, End::Top)),
+        Kind::FifoQueue => Box::new(Queues::new(keys, End::Head)),
+        Kind::Stack => Box::new(Queues::new(keys, End::Top)),
         Kind::Log => collections(collections::Use::Log),
         Kind::Ledger => collections(collections::Use::Ledger),
         Kind::ListAppend => Box::new(Transactions::new(keys, true)),
@@ -93,9 +93,9 @@ pub fn of(history: &History) -> (Box<dyn World>, Store) {
     (world, store)
 }
 
-/// Where written values come from.
+/// The source of written values.
 pub struct Values {
-    /// 0: every value is new.
+    /// Number of distinct values. 0 makes every value unique.
     distinct: i64,
     fresh: i64,
 }
@@ -116,7 +116,7 @@ impl Values {
         }
     }
 
-    /// One that nobody has used.
+    /// Returns a value that has not been used before.
     pub fn fresh(&mut self) -> i64 {
         self.fresh += 1;
         self.fresh
@@ -135,10 +135,10 @@ pub fn key(at: usize) -> Key {
     Key::Int(at as i64)
 }
 
-/// The object that an operation concerns, for keys that [`key`] made.
+/// Returns the index of the object that an operation accesses. This is the inverse of [`key`].
 pub fn position(op: &Op) -> usize {
     match op.key() {
         Some(Key::Int(at)) => *at as usize,
-        _ => unreachable!("generated operations of this kind have a number for a key"),
+        _ => unreachable!("generated operations of this kind have an integer key"),
     }
 }

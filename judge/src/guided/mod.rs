@@ -1,7 +1,7 @@
-//! Fast searches for a linearization that know their data type, and may give up.
+//! Fast heuristic searches for a linearization, each specialized for one data type.
 //!
 //! The general search copies the object's state at every step and tries every order, which is too slow for long
-//! histories of stacks and of registers that are used together. The searches here return an order or nothing. They
+//! histories of stacks and of multi-register transactions. The searches here either return an order or give up. They
 //! never refute a history, and the caller verifies each order, so they cannot cause a wrong verdict.
 //!
 //! | module | purpose |
@@ -16,17 +16,17 @@ pub(crate) mod stack;
 
 use std::time::Instant;
 
-/// Bytes that a search holds for each operation, by a generous estimate.
+/// A generous estimate of the memory that a search needs per operation, in bytes.
 pub(crate) const BYTES_PER_OPERATION: usize = 256;
 
-/// Steps between two readings of the clock.
+/// Number of steps between deadline checks.
 const CLOCK_INTERVAL: u64 = 1 << 12;
 
 /// Decides when a search gives up.
 #[derive(Debug)]
 pub struct Effort {
     deadline: Instant,
-    /// How many steps the search may take without getting further in the history.
+    /// Maximum number of steps without progress through the history.
     max_stalled_steps: u64,
     steps: u64,
     steps_at_furthest: u64,
@@ -67,7 +67,7 @@ impl Effort {
     }
 }
 
-/// Scrambles a number (the finalizer of SplitMix64).
+/// Hashes a number with the finalizer of SplitMix64.
 fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

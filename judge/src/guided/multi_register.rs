@@ -1,4 +1,4 @@
-//! Turns the operations of a [`MultiRegister`](crate::model::MultiRegister) into transactions of plain numbers.
+//! Converts the operations of a [`MultiRegister`](crate::model::MultiRegister) into transactions over integer ids.
 
 use super::Effort;
 use super::registers::{self, Problem, ValueId};
@@ -9,16 +9,16 @@ use rustc_hash::FxHashMap;
 
 static NIL: Value = Value::Nil;
 
-/// A read or a write of one register.
+/// A read or a write of one register: (key, value, whether it is a write).
 type Access<'a> = (&'a Key, &'a Value, bool);
 
-/// Returns a linearization as positions among the operations, or `None` if it gives up.
+/// Returns a linearization as indices into the operations, or `None` if the search gives up.
 pub(crate) fn find_order<'a>(
     mut spans: Vec<Span<'a>>,
     initial: impl Fn(&Key) -> &'a Value,
     effort: &mut Effort,
 ) -> Option<Vec<usize>> {
-    // The search lets an optional transaction only write.
+    // The search supports only blind writes in optional transactions.
     spans.retain(|span| !(span.is_optional() && matches!(span.op, Op::Cas { .. })));
     let mut accesses = Vec::new();
     let mut keys: FxHashMap<&Key, u32> = FxHashMap::default();
@@ -71,7 +71,7 @@ pub(crate) fn find_order<'a>(
     Some(order.iter().map(|txn| spans[*txn as usize].at).collect())
 }
 
-/// Lists the accesses of an operation in their order, each with whether it writes. Fails if the model has no such operation.
+/// Lists the accesses of an operation in program order. Returns `None` if the model does not support the operation.
 fn list_accesses<'a>(span: &Span<'a>, accesses: &mut Vec<Access<'a>>) -> Option<()> {
     match (span.op, span.ret) {
         (Op::Read { key }, Some(Ret::Value(value))) => accesses.push((key, value, false)),

@@ -3,11 +3,11 @@
 //! The search is depth first and changes one state in place. It always works towards the *target*, the pending
 //! transaction with the earliest deadline, and avoids most choices in four ways:
 //!
-//! - A transaction that cannot harm any other takes effect as soon as it can.
-//! - A value is not overwritten while a reader needs it and nobody can write it again in time.
+//! - A transaction that cannot affect any other takes effect as early as possible.
+//! - A value is not overwritten while a reader needs it and no other writer can restore it in time.
 //! - Only transactions that the target needs or conflicts with are tried (a stubborn set; Valmari 1990).
-//! - From a dead end it jumps back to the last write of a key that was involved (backjumping; Prosser 1993), and it
-//!   remembers the states that failed.
+//! - From a dead end, the search jumps back to the last write of a key that was involved (backjumping; Prosser 1993).
+//!   It also caches the states that failed.
 //!
 //! Where values repeat, an early mistake can hide behind many later choices. So after many dead ends the search
 //! restarts a little before the obstacle, with some random choices.
@@ -17,52 +17,53 @@ use crate::graph::Rows;
 use crate::special::NEVER;
 use rustc_hash::FxHashMap;
 
-/// A transaction, by its position in the order of calls.
+/// A transaction's index in call order.
 type Txn = u32;
 
-/// A pair of a key and a value of it. The first ids are the initial values of the keys, in their order.
+/// The id of a (key, value) pair. The first ids are the initial values of the keys, in key order.
 pub(crate) type ValueId = u32;
 
-/// A set of keys that may have more members than were put in: bit `key % 64`.
+/// An over-approximate set of keys, in which each key sets bit `key % 64`.
 type Keys = u64;
 
-/// How many of the latest transactions with an unknown outcome are considered at a time.
+/// Number of the most recent indeterminate transactions that are considered at a time.
 const MAX_OPTIONAL: usize = 8;
 
-/// How many transactions that wait for one another are followed before all alternatives are listed.
+/// Maximum length of a chain of waiting transactions to follow before listing all alternatives.
 const MAX_CHAIN: u32 = 3;
 
-/// Dead ends without progress before the first restart. Later restarts wait for a multiple (after Luby et al. 1993).
+/// Number of dead ends without progress before the first restart. Later restarts wait for a multiple of this (after
+/// Luby et al. 1993).
 const DEAD_ENDS_PER_RESTART: u64 = 100;
 
-/// Steps that the first restart may go back beyond the call of the stuck transaction.
+/// Maximum number of steps that the first restart undoes before the call of the stuck transaction.
 const RESTART_DISTANCE: u64 = 10;
 
-/// Failed states that are remembered at a time.
+/// Maximum number of failed states to cache.
 const MAX_FAILED_STATES: usize = 1 << 18;
 
-/// Transactions as plain numbers.
+/// The transactions to order, with keys and values interned as integers.
 pub(crate) struct Problem {
-    /// The call and the deadline of each transaction, in the order of calls. One with deadline [`NEVER`] may be left out.
+    /// The call and the deadline of each transaction, in call order. A transaction with deadline [`NEVER`] is optional.
     pub times: Vec<(u32, u32)>,
-    /// The values that each transaction found, without those that it wrote itself.
+    /// The values that each transaction read, excluding its own writes.
     pub reads: Rows<ValueId>,
-    /// The values that each transaction left, one for each key that it wrote.
+    /// The final value that each transaction wrote to each key.
     pub writes: Rows<ValueId>,
     /// The key of each value.
     pub key_of: Vec<u32>,
     pub keys: usize,
 }
 
-/// Sorted lists of transactions, each of which knows where its pending members begin.
+/// Sorted lists of transactions, each with a cursor at its first pending member.
 struct Queues {
     rows: Rows<Txn>,
     first: Vec<u32>,
 }
 
-/// Why a transaction cannot take effect now.
+/// The reason why a transaction cannot take effect now.
 enum Obstacle {
-    /// It reads a value that its key does not hold.
+    /// The transaction reads a value that its key does not hold.
     Value(ValueId),
     /// Another transaction has to come first, because of this key.
     Txn(Txn, u32),
@@ -71,7 +72,7 @@ enum Obstacle {
 /// A transaction that has taken effect.
 struct Step {
     txn: Txn,
-    /// Whether nothing else had to be tried in its place.
+    /// Whether the step cannot affect other transactions, so that it needs no alternatives.
     is_harmless: bool,
     /// Where the untried alternatives begin in [`Search::alternatives`].
     alternatives: u32,
@@ -81,7 +82,7 @@ struct Step {
     conflict: Keys,
 }
 
-/// How the search deviates from its usual choices after a restart.
+/// The randomized deviations from the usual choices after a restart.
 #[derive(Clone, Copy)]
 struct Detour {
     seed: u64,
@@ -91,15 +92,15 @@ struct Detour {
 
 struct Search<'p> {
     problem: &'p Problem,
-    /// By value, in the order of deadlines.
+    /// The readers of each value, in deadline order.
     readers: Queues,
-    /// By value, in the order of calls; without the optional ones.
+    /// The non-optional writers of each value, in call order.
     writers: Queues,
     optional_writers: Rows<Txn>,
-    /// The writers of each key, in the order of deadlines; without the optional ones.
+    /// The non-optional writers of each key, in deadline order.
     key_writers: Queues,
     by_deadline: Queues,
-    /// The pending transactions with a deadline, as a ring in the order of calls: the previous and the next one.
+    /// The pending transactions with a deadline, as a circular doubly linked list in call order: (previous, next).
     ring: Vec<(Txn, Txn)>,
     is_done: Vec<bool>,
     holds: Vec<ValueId>,
@@ -110,12 +111,12 @@ struct Search<'p> {
     failed: FxHashMap<u64, Keys>,
     /// The stubborn set that is being built.
     members: Vec<Txn>,
-    /// The transactions that may be left out, in the order of calls.
+    /// The optional transactions, in call order.
     optional: Vec<Txn>,
     detour: Option<Detour>,
 }
 
-/// Returns an order in which each read finds the value last written, or `None` if it gives up.
+/// Returns an order in which each read returns the last value written, or `None` if the search gives up.
 pub(crate) fn find_order(mut problem: Problem, effort: &mut Effort) -> Option<Vec<u32>> {
     problem.tighten_deadlines();
     let mut search = Search::new(&problem);
@@ -172,7 +173,7 @@ impl Problem {
             || share_key(self.writes.row(b), self.reads.row(a))
     }
 
-    /// The only writer of a value is due when the first of its readers is.
+    /// Lowers the deadline of each value's sole writer to the earliest deadline of its readers.
     fn tighten_deadlines(&mut self) {
         const SEVERAL: Txn = Txn::MAX - 1;
         let mut writer = vec![Txn::MAX; self.key_of.len()];
@@ -214,7 +215,7 @@ impl Queues {
             .filter(|txn| !is_done[*txn as usize])
     }
 
-    /// Notes that a member of the row has taken effect, or has been taken back. The row is sorted by `time`.
+    /// Updates a row's cursor after `txn` has taken effect or been undone. The row is sorted by `time`.
     fn update(&mut self, row: u32, txn: Txn, is_done: &[bool], time: impl Fn(Txn) -> u32) {
         let (members, first) = (self.rows.row(row), &mut self.first[row as usize]);
         if is_done[txn as usize] {
@@ -301,14 +302,14 @@ impl<'p> Search<'p> {
         required.take_while(is_called).chain(optional)
     }
 
-    /// Iterates over the pending ones among the latest optional transactions that are called before `time`.
+    /// Iterates over the most recent optional transactions called before `time`, skipping those that have taken effect.
     fn latest_pending(&self, optional: &[Txn], time: u32) -> impl Iterator<Item = Txn> {
         let called = optional.partition_point(|txn| self.problem.call(*txn) < time);
         let latest = optional[..called].iter().rev().take(MAX_OPTIONAL).copied();
         latest.filter(|txn| !self.is_done[*txn as usize])
     }
 
-    /// Iterates over the pending readers of a value, except `txn`, for which no writer but `txn` can come in time.
+    /// Iterates over the pending readers of a value, other than `txn`, that no writer except `txn` can supply in time.
     fn dependents(&self, value: ValueId, txn: Txn) -> impl Iterator<Item = Txn> {
         let readers = self.readers.pending(value, &self.is_done);
         readers
@@ -337,7 +338,8 @@ impl<'p> Search<'p> {
             {
                 return Some(Obstacle::Txn(reader, key));
             }
-            // A rival that is due before a reader of the new value begins would overwrite it too early.
+            // Another writer that is due before a reader of the new value begins must go first, or it would overwrite
+            // that value.
             let mut rivals = self.key_writers.pending(key, &self.is_done);
             let rival = rivals.find(|rival| *rival != txn)?;
             let is_later = |reader| problem.call(reader) > problem.deadline(rival);
@@ -347,7 +349,7 @@ impl<'p> Search<'p> {
         })
     }
 
-    /// Takes an open transaction whose writes replace values that nobody needs by others that nobody needs.
+    /// Applies an open transaction if no other transaction reads the values that it writes or overwrites.
     fn take_harmless(&mut self, target: Txn) -> bool {
         let problem = self.problem;
         let is_harmless = |txn: &Txn| {
@@ -367,7 +369,7 @@ impl<'p> Search<'p> {
         found.is_some()
     }
 
-    /// Takes one more step, or returns the keys because of which there is none.
+    /// Takes one more step, or returns the keys that block all steps.
     fn advance(&mut self, target: Txn) -> Result<(), Keys> {
         if self.take_harmless(target) {
             return Ok(());
@@ -392,7 +394,7 @@ impl<'p> Search<'p> {
         }
     }
 
-    /// After a restart, returns a step towards the transaction that was stuck, or now and then towards a random one.
+    /// After a restart, returns a step towards the transaction that was stuck, or occasionally towards a random one.
     fn deviation(&self, time: u32) -> Option<Txn> {
         let detour = self.detour?;
         let towards = |txn| self.first_step_towards(txn, time, MAX_CHAIN);
@@ -404,7 +406,7 @@ impl<'p> Search<'p> {
         })
     }
 
-    /// Returns `txn` if it can take effect, or else one that it waits for.
+    /// Returns `txn` if it can take effect, and otherwise a transaction that it is waiting for.
     fn first_step_towards(&self, txn: Txn, time: u32, depth: u32) -> Option<Txn> {
         if self.problem.call(txn) >= time {
             return None;
@@ -423,7 +425,7 @@ impl<'p> Search<'p> {
         }
     }
 
-    /// Ranks the writers of a value by their deadlines, or after a restart now and then at random.
+    /// Ranks the writers of a value by deadline. After a restart, the ranking is occasionally random.
     fn rank(&self, txn: Txn) -> u64 {
         match self.detour.map(|detour| mix(detour.seed ^ self.hash)) {
             Some(random) if random.is_multiple_of(4) => mix(random ^ u64::from(txn)),
@@ -431,12 +433,12 @@ impl<'p> Search<'p> {
         }
     }
 
-    /// Goes back to some steps before the call of the transaction that is stuck, to try a detour from there. Every second
-    /// restart may go twice as far, every fourth four times, and so on.
+    /// Rewinds to a few steps before the call of the stuck transaction, to try a detour from there. Every second
+    /// restart may rewind twice as far, every fourth four times as far, and so on.
     fn restart(&mut self, stuck: Txn, restarts: u32, effort: &mut Effort) -> Option<()> {
         let seed = mix(pair(stuck, restarts));
         if self.detour.is_none() {
-            // A detour has more alternatives.
+            // A detour has more alternatives, so the cached failures no longer apply.
             self.failed.clear();
         }
         self.detour = Some(Detour {
@@ -457,7 +459,7 @@ impl<'p> Search<'p> {
         Some(())
     }
 
-    /// Lists the transactions worth trying, the best last, and returns the keys that keep others from being tried.
+    /// Lists the transactions worth trying, best last, and returns the keys that block the others.
     fn expand(&mut self, target: Txn, tried: Option<Txn>) -> Keys {
         let problem = self.problem;
         let time = problem.deadline(target);
@@ -510,7 +512,7 @@ impl<'p> Search<'p> {
         has_one
     }
 
-    /// Takes steps back until one that wrote a conflicting key has an alternative, and takes that.
+    /// Undoes steps until one that wrote a conflicting key has an alternative, and takes that alternative.
     fn backjump(&mut self, mut conflict: Keys, effort: &mut Effort) -> Option<()> {
         let problem = self.problem;
         if self.failed.len() > MAX_FAILED_STATES {
@@ -536,7 +538,7 @@ impl<'p> Search<'p> {
         }
     }
 
-    /// `conflict` is known once the alternatives have been listed.
+    /// Applies a transaction. `conflict` is set if the alternatives have already been listed.
     fn take(&mut self, txn: Txn, is_harmless: bool, alternatives: usize, conflict: Option<Keys>) {
         for &value in self.problem.writes.row(txn) {
             let old = self.replace(value);
@@ -575,7 +577,7 @@ impl<'p> Search<'p> {
         if problem.deadline(txn) == NEVER {
             return;
         }
-        // Steps are taken back in reverse order, so a transaction still knows its neighbours in the ring.
+        // Steps are undone in reverse order, so a transaction's links to its neighbors are still valid.
         let (previous, next) = self.ring[txn as usize];
         self.ring[previous as usize].1 = if is_done { next } else { txn };
         self.ring[next as usize].0 = if is_done { previous } else { txn };

@@ -1,22 +1,21 @@
-//! Breadth first: from one deadline to the next, with all configurations that are possible there.
+//! Breadth-first search: advances from one deadline to the next, keeping every configuration that is possible there.
 //!
-//! Just-in-time linearization (Lowe 2017): before each deadline, entries take effect only until the
-//! entry of that deadline has. What was tried at earlier deadlines can be forgotten, so memory depends
-//! on what is open at a time, not on the length of the history. Refutes soonest where many operations
-//! of unknown outcome are about, as a configuration that used fewer of them stands for all that used
-//! more.
+//! This is just-in-time linearization (Lowe 2017): at each deadline, entries are linearized only until the entry with
+//! that deadline has been. Configurations from earlier deadlines can be discarded, so memory use depends on concurrency
+//! rather than on the length of the history. This strategy refutes a history fastest when it has many indeterminate
+//! operations, because a configuration that used fewer of them subsumes all that used more.
 
 use super::depth;
 use super::memo::Memo;
 use super::moves::{Configuration, Move, Moves};
-use super::search::{Answer, Limit, Limits, SearchResult, Watch};
+use super::search::{Answer, Limit, Limiter, Limits, SearchResult};
 use super::slots::Slots;
 use std::collections::BTreeMap;
 
-/// The first configuration has no step that led to it.
+/// Marks an initial configuration, which has no predecessor.
 const ROOT: u32 = u32::MAX;
 
-/// The configurations that stand before one deadline.
+/// The configurations that share the same next deadline.
 pub struct Layer<S> {
     memo: Memo<S>,
     waiting: Vec<Node<S>>,
@@ -24,39 +23,39 @@ pub struct Layer<S> {
 
 struct Node<S> {
     configuration: Configuration<S>,
-    /// Its place in [`Breadth::traces`].
+    /// An index into [`Breadth::traces`].
     trace: u32,
 }
 
 pub struct Breadth<'m, 's, S> {
     moves: &'m mut Moves<'s>,
     layers: BTreeMap<u32, Layer<S>>,
-    /// For each configuration the trace of the one before it, and the entry that led to it; if traces
-    /// are kept.
+    /// For each configuration, the trace of its predecessor and the entry that led to it. `None` if traces are not
+    /// kept.
     traces: Option<Vec<(u32, u32)>>,
     /// See [`Memo::new`].
-    sets_max: usize,
-    thinned: bool,
-    watch: &'m mut Watch,
+    max_sets: usize,
+    discarded: bool,
+    limiter: &'m mut Limiter,
 }
 
 impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
-    /// From `roots`; `traces` for who wants to know the order in the end; `sets_max` as for
-    /// [`Memo::new`].
+    /// Starts a search from `roots`. Set `traces` to be able to recover the linearization afterwards. See [`Memo::new`]
+    /// for `max_sets`.
     pub fn new(
         moves: &'m mut Moves<'s>,
         roots: impl IntoIterator<Item = Configuration<S>>,
         traces: bool,
-        sets_max: usize,
-        watch: &'m mut Watch,
+        max_sets: usize,
+        limiter: &'m mut Limiter,
     ) -> Self {
         let mut breadth = Self {
-            sets_max,
-            thinned: false,
+            max_sets,
+            discarded: false,
             moves,
             layers: BTreeMap::new(),
             traces: traces.then(Vec::new),
-            watch,
+            limiter,
         };
         for mut root in roots {
             breadth.moves.settle(&mut root, true, &mut |_| {});
@@ -65,14 +64,14 @@ impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
         breadth
     }
 
-    /// Goes on until all configurations stand at rank `until` or later. False if there are none.
+    /// Advances until every configuration has rank `until` or higher. Returns false if no configuration is left.
     pub fn advance(&mut self, until: u32) -> Result<bool, Limit> {
         let mut optional: Vec<Move> = Vec::new();
         while let Some(rank) = self.layers.keys().next().copied() {
             if rank >= until {
                 return Ok(true);
             }
-            self.watch.reached = rank;
+            self.limiter.reached = rank;
             while let Some(node) = self.layers.get_mut(&rank).and_then(Layer::next) {
                 let mut tried = 0;
                 let from = &node.configuration;
@@ -85,7 +84,7 @@ impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
                 }
             }
             if let Some(layer) = self.layers.remove(&rank) {
-                self.thinned |= layer.memo.thinned();
+                self.discarded |= layer.memo.discarded();
             }
         }
         Ok(false)
@@ -103,7 +102,7 @@ impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
                 + self.layers.values().map(Layer::memory).sum::<usize>()
                 + traces * size_of::<(u32, u32)>()
         };
-        self.watch.exceeded(memory).map_or(Ok(()), Err)
+        self.limiter.exceeded(memory).map_or(Ok(()), Err)
     }
 
     fn admit(&mut self, configuration: Configuration<S>, before: u32, entry: u32) -> bool {
@@ -112,7 +111,7 @@ impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
             .layers
             .entry(configuration.rank)
             .or_insert_with(|| Layer {
-                memo: Memo::new(moves.counts_optional(), self.sets_max),
+                memo: Memo::new(moves.counts_optional(), self.max_sets),
                 waiting: Vec::new(),
             });
         if !layer.memo.admit(&configuration) {
@@ -132,17 +131,17 @@ impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
         true
     }
 
-    /// The deadlines met by all configurations.
+    /// Returns the rank that the search has reached.
     pub fn reached(&self) -> u32 {
-        self.watch.reached
+        self.limiter.reached
     }
 
-    /// Whether some configurations were let go; see [`Memo::new`].
-    pub fn thinned(&self) -> bool {
-        self.thinned || self.layers.values().any(|layer| layer.memo.thinned())
+    /// Returns whether any configuration was discarded because of `max_sets`; see [`Memo::new`].
+    pub fn discarded(&self) -> bool {
+        self.discarded || self.layers.values().any(|layer| layer.memo.discarded())
     }
 
-    /// The configurations at hand, without those that another contains.
+    /// Returns the current configurations, except those that another one subsumes.
     pub fn into_configurations(self) -> Vec<Configuration<S>> {
         let mut configurations = Vec::new();
         for mut layer in self.layers.into_values() {
@@ -153,7 +152,7 @@ impl<'m, 's, S: Slots> Breadth<'m, 's, S> {
         configurations
     }
 
-    /// The entries that led to a configuration at the end.
+    /// Returns the sequence of entries that led to a final configuration.
     fn steps(&self) -> Vec<u32> {
         let last = self
             .layers
@@ -189,14 +188,14 @@ impl<S: Slots> Layer<S> {
     }
 }
 
-pub fn search<S: Slots>(moves: &mut Moves<'_>, limits: Limits, held: usize) -> SearchResult {
+pub fn search<S: Slots>(moves: &mut Moves<'_>, limits: Limits, base_memory: usize) -> SearchResult {
     let end = moves.schedule.len();
     let root = Configuration::<S>::first(moves.initial());
-    let mut watch = Watch::new(limits, held);
-    let mut breadth = Breadth::<S>::new(moves, [root], true, usize::MAX, &mut watch);
+    let mut limiter = Limiter::new(limits, base_memory);
+    let mut breadth = Breadth::<S>::new(moves, [root], true, usize::MAX, &mut limiter);
     let outcome = breadth.advance(end);
     let steps = breadth.steps();
-    watch.found(match outcome {
+    limiter.found(match outcome {
         Ok(true) => Answer::Linearizable(depth::replay::<S>(moves, &steps)),
         Ok(false) => Answer::NotLinearizable,
         Err(limit) => Answer::OutOf(limit),

@@ -1,35 +1,33 @@
-//! The answer without a search, where every value is installed once.
+//! Decides linearizability without a search when every value is installed only once.
 //!
-//! Then each observer names its installer. A cas from v can only be the next to install something after
-//! v was installed, as v does not come back. So a write and what observes its value, and if there is a
-//! cas among these, that cas and what observes its value, and so on, form a *chain* that no other
-//! installer can interrupt. Within a chain all is fixed but the order of the reads of one value: by
-//! call serves, if any order does.
+//! In that case each observer identifies its installer. A CAS from v must be the next operation to install a value
+//! after v, because v never returns. A write, the observers of its value, the CAS among them if there is one, the
+//! observers of that CAS's value, and so on, therefore form a *chain* that no other installer can interrupt. The order
+//! within a chain is fixed except for the reads of one value, and if any order of those works, call order does.
 //!
-//! What is left is the order of the chains. Of chains A and B, A must come first if some entry of A has
-//! its deadline before the call of some entry of B: if the earliest deadline f of A comes before the
-//! latest call s of B. So a chain takes part with its *zone* alone, the time between its f and its s
-//! (Gibbons and Korach 1997 for writes and reads; see [`zones`](super::zones)). Where no two zones
-//! contradict one another, the chains in the order of the beginnings of their zones, min(f, s), keep all
-//! of these demands. Say A before B is demanded although B's zone begins first. B's zone is not
-//! backward, or it would begin with s(B), after f(A) and so after the beginning of A's. So it is
-//! forward, and f(A) lies within it: A's is a forward zone that overlaps it, or a backward one within
-//! it, and these contradict it.
+//! It remains to order the chains. Chain A must precede chain B if some entry of A has its deadline before the call of
+//! some entry of B, that is, if A's earliest deadline f is before B's latest call s. Only a chain's *zone*, the
+//! interval between its f and its s, therefore matters (Gibbons and Korach 1997, for reads and writes; see
+//! [`zones`](super::zones)). If no two zones conflict, sorting the chains by the start of their zones, min(f, s),
+//! satisfies all these constraints. To see why, suppose that A must precede B although B's zone starts first. B's zone
+//! cannot be backward, because it would then start at s(B), which is after f(A) and hence after the start of A's zone.
+//! So it is forward and contains f(A). A's zone is then either a forward zone that overlaps it or a backward zone
+//! inside it, and both are conflicts.
 //!
-//! So there is a linearization if and only if this order is one; and that is looked at, entry by entry:
-//! an answer that there is one comes with its proof.
+//! A linearization therefore exists if and only if this order is one. The order is checked entry by entry, so a
+//! positive result comes with its proof.
 
 use super::entries::{Entry, Values};
 use super::look_ahead::Proof;
 use crate::graph::Rows;
 
-/// The answer for entries that all have deadlines and values with one installer each (the initial
-/// value: none).
+/// Decides linearizability. All entries must have deadlines, and each value must have exactly one installer, except for
+/// the initial value, which must have none.
 pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
     let effects = (0..)
         .zip(entries)
         .map(|(at, entry)| (at, values.effects[entry.class as usize]));
-    // Who reads each value, in the order of the calls, and who replaces it by cas.
+    // Group the observers of each value in call order: its reads, and the CAS operations that replace it.
     let observers = |installs: bool| {
         let some = effects
             .clone()
@@ -42,7 +40,7 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
     let (reads, cas_from) = (observers(false), observers(true));
     let mut order: Vec<u32> = Vec::with_capacity(entries.len());
     let mut chains: Vec<Chain> = Vec::new();
-    // The initial value heads a chain that begins before everything.
+    // The initial value starts a chain that precedes all others.
     let heads = effects.filter(|(_, effect)| effect.is_blind());
     let heads = heads.filter_map(|(at, effect)| Some((Some(at), effect.installs?)));
     for (installer, value) in std::iter::once((None, values.initial)).chain(heads) {
@@ -66,7 +64,7 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
             Some(_) => {
                 let earliest_deadline = members().map(|entry| entry.deadline).min();
                 let latest_call = members().map(|entry| entry.call).max();
-                // After the initial chain.
+                // Add 1 so that the chain sorts after the initial one.
                 1 + earliest_deadline.min(latest_call).unwrap_or_default()
             }
         };
@@ -76,11 +74,11 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
             end: order.len(),
         });
     }
-    // A cas that no chain leads to observes a value that was never there.
+    // A CAS that is in no chain observes a value that the object never held.
     if order.len() < entries.len() {
-        let mut there = vec![false; entries.len()];
-        order.iter().for_each(|at| there[*at as usize] = true);
-        let missing = (0..).zip(there).filter(|(_, there)| !there);
+        let mut is_ordered = vec![false; entries.len()];
+        order.iter().for_each(|at| is_ordered[*at as usize] = true);
+        let missing = (0..).zip(is_ordered).filter(|(_, is_ordered)| !is_ordered);
         return Err(missing.take(1).map(|(at, _)| at).collect());
     }
     chains.sort_by_key(|chain| chain.begins);
@@ -88,21 +86,21 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
     for chain in chains {
         sorted.extend_from_slice(&order[chain.start..chain.end]);
     }
-    match against_time(entries, &sorted) {
+    match real_time_violation(entries, &sorted) {
         None => Ok(sorted),
         Some(pair) => Err(pair.to_vec()),
     }
 }
 
-/// A chain's place in the list of entries, and when its zone begins.
+/// A chain's range in the list of entries, and the start of its zone.
 struct Chain {
     begins: u32,
     start: usize,
     end: usize,
 }
 
-/// An entry that has its deadline before the call of one that is ahead of it, and that one, if there are any.
-fn against_time(entries: &[Entry<'_>], order: &[u32]) -> Option<[u32; 2]> {
+/// Finds two entries that `order` puts in the opposite of their real-time order.
+fn real_time_violation(entries: &[Entry<'_>], order: &[u32]) -> Option<[u32; 2]> {
     let (mut latest_call, mut latest) = (0, 0);
     order.iter().find_map(|at| {
         let entry = &entries[*at as usize];

@@ -1,8 +1,8 @@
-//! Holds the orders that show a history to be linearizable against their definition, once more.
+//! Verifies the linearizations that were found against the definition of linearizability.
 //!
-//! A verdict of valid rests on them alone. They come from searches and shortcuts; here each is compared
-//! with real time, and the model is stepped through it ([`linearization_while`]), which shares nothing
-//! with how it was found.
+//! A valid verdict depends entirely on these orders, which come from searches and shortcuts. Each order is compared
+//! with real time and replayed on the model ([`linearization_while`]), by code that shares nothing with the code that
+//! found it.
 
 use super::search::{Answer, SearchResult};
 use super::{Linearizable, Object};
@@ -12,19 +12,19 @@ use crate::verdict::Verdict;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// Models whose state is large step slowly, where a shortcut needed no state at all: so confirming may take
-/// as long as judging did, and this.
-const TIME: Duration = Duration::from_secs(1);
+/// Time allowed for verification, in addition to as much time as the check itself took. Replaying a model with a large
+/// state can be much slower than a shortcut that needed no state.
+const EXTRA_TIME: Duration = Duration::from_secs(1);
 
 impl<M: Model> Linearizable<M> {
-    /// The verdict on objects that all have an order, found within `judged`.
+    /// Verifies the linearization of every object and returns the verdict. `search_time` is how long they took to find.
     pub(super) fn confirm(
         &self,
         objects: &[Object<'_>],
         answers: &[SearchResult],
-        judged: Duration,
+        search_time: Duration,
     ) -> Verdict {
-        let deadline = Instant::now() + TIME + judged;
+        let deadline = Instant::now() + EXTRA_TIME + search_time;
         let mut confirmed = 0;
         for (object, found) in objects.iter().zip(answers) {
             let Answer::Linearizable(order) = &found.answer else {
@@ -37,7 +37,7 @@ impl<M: Model> Linearizable<M> {
                 Ok(None) => break,
                 Err(flaw) => {
                     return Verdict::unknown(format!(
-                        "{}: the order that was found does not hold, which is a defect of the checker: {flaw}",
+                        "{}: the linearization that was found failed verification, which is a bug in the checker: {flaw}",
                         object.name()
                     ));
                 }

@@ -1,37 +1,36 @@
-//! Depth first: follows one way to its end, then the next. Finds a linearization soonest where there
-//! are many.
+//! Depth-first search, which finds a linearization fastest when there are many.
 //!
-//! The search of Wing and Gong (1993) with its memory (Lowe 2017). It keeps its own stack, so the
-//! length of a history does not matter to the machine's.
+//! This is the algorithm of Wing and Gong (1993) with memoization (Lowe 2017). It uses an explicit stack, so a long
+//! history cannot overflow the call stack.
 
 use super::entries::NEVER;
 use super::memo::Memo;
 use super::moves::{Configuration, Move, Moves};
-use super::search::{Answer, Limit, Limits, SearchResult, Watch};
+use super::search::{Answer, Limit, Limiter, Limits, SearchResult};
 use super::slots::Slots;
 
-/// A configuration on the path from the beginning, and what was tried from there.
+/// A configuration on the current path, and the moves already tried from it.
 struct Frame<S> {
     configuration: Configuration<S>,
-    /// The step that led here.
+    /// The entry that led to this configuration.
     entry: u32,
-    /// Of the open entries with a deadline.
+    /// Number of open entries with a deadline that have been tried.
     tried: u32,
-    /// Where its optional steps begin among those of the whole path, once these are known.
+    /// Offset of this frame's moves in the shared stack of optional moves, once they have been listed.
     optional: Option<u32>,
 }
 
-/// `patience`: configurations for which it goes on without meeting another deadline.
+/// Runs the search. Gives up after `max_stalled` configurations without reaching a new deadline.
 pub fn search<S: Slots>(
     moves: &mut Moves<'_>,
     limits: Limits,
-    patience: u64,
-    held: usize,
+    max_stalled: u64,
+    base_memory: usize,
 ) -> SearchResult {
     let mut met_at = 0;
     let mut memo: Memo<S> = Memo::new(moves.counts_optional(), usize::MAX);
-    let mut watch = Watch::new(limits, held);
-    let expected = moves.schedule.order.len().min(super::RESERVED_MAX);
+    let mut limiter = Limiter::new(limits, base_memory);
+    let expected = moves.schedule.order.len().min(super::MAX_PREALLOCATED);
     memo.reserve(expected);
     let mut path = Vec::with_capacity(expected);
     path.push(beginning(moves, &mut |_| {}));
@@ -42,9 +41,9 @@ pub fn search<S: Slots>(
         let Some(frame) = path.last_mut() else {
             break Answer::NotLinearizable;
         };
-        if frame.configuration.rank > watch.reached {
-            watch.reached = frame.configuration.rank;
-            met_at = watch.configurations();
+        if frame.configuration.rank > limiter.reached {
+            limiter.reached = frame.configuration.rank;
+            met_at = limiter.configurations();
         }
         if frame.configuration.rank == end {
             let steps: Vec<u32> = path.iter().skip(1).map(|frame| frame.entry).collect();
@@ -72,14 +71,14 @@ pub fn search<S: Slots>(
                 + optional.capacity() * size_of::<Move>()
                 + moves.memory()
         };
-        if let Some(limit) = watch.exceeded(memory) {
+        if let Some(limit) = limiter.exceeded(memory) {
             break Answer::OutOf(limit);
         }
-        if watch.configurations() - met_at > patience {
+        if limiter.configurations() - met_at > max_stalled {
             break Answer::OutOf(Limit::Configurations);
         }
     };
-    watch.found(answer)
+    limiter.found(answer)
 }
 
 fn next_step<S: Slots>(
@@ -109,7 +108,7 @@ fn beginning<S: Slots>(moves: &mut Moves<'_>, log: &mut dyn FnMut(u32)) -> Frame
     }
 }
 
-/// The order in which the entries took effect along a path.
+/// Replays a path and returns the order in which the entries were linearized.
 pub fn replay<S: Slots>(moves: &mut Moves<'_>, steps: &[u32]) -> Vec<u32> {
     let mut order = Vec::with_capacity(moves.schedule.items.len());
     let mut at = beginning::<S>(moves, &mut |entry| order.push(entry)).configuration;
@@ -127,14 +126,14 @@ pub fn replay<S: Slots>(moves: &mut Moves<'_>, steps: &[u32]) -> Vec<u32> {
     order
 }
 
-/// Searches as if optional entries could take effect any number of times. That there is no
-/// linearization even so is certain; that there is one only if none was used twice.
+/// Searches a relaxed problem in which optional entries may take effect any number of times. A refutation also holds
+/// for the original problem, but a linearization counts only if it uses no entry twice.
 pub fn search_relaxed<S: Slots>(
     moves: &mut Moves<'_>,
     limits: Limits,
-    held: usize,
+    base_memory: usize,
 ) -> SearchResult {
-    let mut found = search::<S>(moves, limits, u64::MAX, held);
+    let mut found = search::<S>(moves, limits, u64::MAX, base_memory);
     if let Answer::Linearizable(order) = &found.answer {
         let mut seen = vec![false; moves.schedule.items.len()];
         let twice = order

@@ -1,9 +1,9 @@
 //! Prepares the operations of one object for the search.
 //!
-//! An [`Entry`] is an operation that happened, or may have. It has a *call*, and a *deadline*: the
-//! moment by which it must have taken effect. The deadline of an operation that succeeded is its
-//! return; one of unknown outcome has none and may be left out. Failed operations did not happen, and
-//! reads of unknown outcome tell and change nothing: both are gone from here on.
+//! An [`Entry`] is an operation that took effect or may have. It has a *call* time and a *deadline* by which it must
+//! have taken effect. The deadline of a successful operation is its return. An indeterminate operation has no deadline
+//! and is *optional*: a linearization may omit it. Failed operations did not take effect, and indeterminate reads
+//! neither reveal nor change anything, so both are dropped here.
 
 use super::look_ahead;
 use super::schedule::Schedule;
@@ -16,31 +16,31 @@ pub(crate) use crate::special::position;
 use crate::{Op, Ret, Value};
 use rustc_hash::FxHashMap;
 
-/// An operation as the search sees it. Times are positions in the history.
+/// An operation, as represented in the search. Times are positions in the history.
 #[derive(Clone, Debug)]
 pub struct Entry<'a> {
     pub operation: Operation<'a>,
-    /// Among the operations that the entries are of.
+    /// Index in the slice of operations that the entries were built from.
     pub at: u32,
     pub call: u32,
     pub deadline: u32,
-    /// Entries of one class are interchangeable but for their times.
+    /// The equivalence class. Entries of one class differ only in their times.
     pub class: u32,
-    /// A write that nothing can observe; see [`look_ahead`].
+    /// Whether this is a write whose value nothing observes; see [`look_ahead`].
     pub unobserved: bool,
 }
 
-/// The entries of one object with what the search needs to know of them.
+/// The entries of one object, with the precomputed data that the search needs.
 #[derive(Debug)]
 pub struct Entries<'a, M> {
     pub initial: M,
     pub entries: Vec<Entry<'a>>,
     pub classes: Vec<Class<'a>>,
-    /// The answer, where it is plain without a search.
+    /// The result, if it is known without a search.
     pub answer: Option<Answer>,
-    /// Some entries that contradict one another, where the answer is that there is no linearization.
+    /// Some entries that contradict each other, if `answer` is `NotLinearizable`.
     pub contradiction: Vec<u32>,
-    /// Empty where there is an answer.
+    /// Empty if `answer` is set.
     pub schedule: Schedule,
 }
 
@@ -50,18 +50,18 @@ pub struct Class<'a> {
     pub ret: Option<&'a Ret>,
 }
 
-/// The values of an object that holds one, as numbers.
+/// The values of a single-value object, such as a register, interned as dense ids.
 #[derive(Debug, Default)]
 pub struct Values {
     pub count: u32,
     pub initial: u32,
-    /// By class.
+    /// Indexed by class.
     pub effects: Vec<Effect>,
-    /// By value: when the object may stop holding it. Empty without look-ahead.
-    pub leave: Vec<look_ahead::Leave>,
+    /// For each value, the conditions under which it may be overwritten. Empty without look-ahead.
+    pub overwrite_rules: Vec<look_ahead::OverwriteRule>,
 }
 
-/// What the entries of a class observe and install.
+/// The values that the entries of a class observe and install.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Effect {
     pub observes: Option<u32>,
@@ -69,32 +69,34 @@ pub struct Effect {
 }
 
 impl Effect {
-    /// Whether it replaces whatever is there.
+    /// Returns whether this is a blind write: it installs a value without observing one.
     #[inline]
     pub fn is_blind(&self) -> bool {
         self.observes.is_none() && self.installs.is_some()
     }
 }
 
-/// The entries of a stretch of a history.
-pub struct Stretch<'a, M> {
+/// The entries of one segment of a history.
+pub struct Segment<'a, M> {
     pub entries: Entries<'a, M>,
-    /// The numbers of the values in which the stretch begins, for objects that hold one.
+    /// For single-value objects, the ids of the values that the segment may start with.
     pub values: Vec<u32>,
 }
 
 impl<'a, M: Model> Entries<'a, M> {
-    /// Prepares the operations of one object as far as they are known just before position `end` of
-    /// the history: what completes later is of unknown outcome.
+    /// Prepares the operations of one object as they are known just before position `end` of the history. Operations
+    /// that complete later are treated as indeterminate.
     ///
-    /// `look_ahead` off leaves out everything that is not needed to be right (for tests).
+    /// Tests can turn off `look_ahead`, which disables the optimizations that correctness does not depend on.
     pub fn prepare(operations: &[Operation<'a>], end: u32, initial: M, look_ahead: bool) -> Self {
         let mut prepared = Self::collect(operations, end, initial);
-        let values = match look_ahead {
-            true => prepared.footprints(),
-            false => None,
-        }
-        .and_then(|footprints| Some(prepared.number_values(footprints, &[])?.0));
+        let footprints = if look_ahead {
+            prepared.footprints()
+        } else {
+            None
+        };
+        let values =
+            footprints.and_then(|footprints| Some(prepared.number_values(footprints, &[])?.0));
         let values = values.map(|mut values| {
             match look_ahead::apply(&mut prepared.entries, &mut values) {
                 Some(Ok(order)) => prepared.answer = Some(Answer::Linearizable(order)),
@@ -113,24 +115,26 @@ impl<'a, M: Model> Entries<'a, M> {
         prepared
     }
 
-    /// Prepares a stretch of a history that began before it, in one of `states`, and goes on after it,
-    /// so that nothing can be looked for ahead.
-    pub fn prepare_stretch(operations: &[Operation<'a>], states: &[M]) -> Stretch<'a, M> {
-        let initial = states.first().expect("an object is in some state");
+    /// Prepares a segment from the middle of a history, which starts in one of `states`. Look-ahead is not possible,
+    /// because the rest of the history is unknown.
+    pub fn prepare_segment(operations: &[Operation<'a>], states: &[M]) -> Segment<'a, M> {
+        let initial = states
+            .first()
+            .expect("a segment has at least one starting state");
         let mut entries = Self::collect(operations, NEVER, initial.clone());
         let (values, numbers) = entries
             .footprints_alone()
             .and_then(|footprints| entries.number_values(footprints, states))
             .unzip();
         entries.schedule = Schedule::arrange(&entries.entries, entries.classes.len(), values);
-        Stretch {
+        Segment {
             entries,
             values: numbers.unwrap_or_default(),
         }
     }
 
     fn collect(operations: &[Operation<'a>], end: u32, initial: M) -> Self {
-        let expected = operations.len().min(super::RESERVED_MAX);
+        let expected = operations.len().min(super::MAX_PREALLOCATED);
         let mut classes: Vec<Class<'a>> = Vec::with_capacity(expected);
         let mut entries: Vec<Entry<'a>> = Vec::with_capacity(operations.len());
         let mut known: FxHashMap<Class<'a>, u32> = FxHashMap::default();
@@ -163,7 +167,7 @@ impl<'a, M: Model> Entries<'a, M> {
         }
     }
 
-    /// What the operations of each class do, as the whole history tells; if the model says it of all.
+    /// Returns the footprint of each class, computed from the whole history, or `None` if any class has none.
     fn footprints(&self) -> Option<Vec<Footprint>> {
         let mut counts = vec![0; self.classes.len()];
         for entry in &self.entries {
@@ -180,7 +184,7 @@ impl<'a, M: Model> Entries<'a, M> {
         self.initial.footprints(&classes)
     }
 
-    /// What the operations of each class do, each taken by itself.
+    /// Returns the footprint of each class, computed from that class alone.
     fn footprints_alone(&self) -> Option<Vec<Footprint>> {
         let classes = self.classes.iter();
         classes
@@ -188,14 +192,14 @@ impl<'a, M: Model> Entries<'a, M> {
             .collect()
     }
 
-    /// Numbers the values, if the state is one. With the numbers of the values that the `states` are.
+    /// Interns the values, if the model's state is a single value. Also returns the ids of `states`.
     fn number_values(
         &self,
         footprints: Vec<Footprint>,
         states: &[M],
     ) -> Option<(Values, Vec<u32>)> {
         let mut numbers: FxHashMap<Value, u32> = FxHashMap::default();
-        numbers.reserve(footprints.len().min(super::RESERVED_MAX));
+        numbers.reserve(footprints.len().min(super::MAX_PREALLOCATED));
         let mut number = |value: Value| {
             let next = position(numbers.len());
             *numbers.entry(value).or_insert(next)
@@ -216,12 +220,12 @@ impl<'a, M: Model> Entries<'a, M> {
             count: position(numbers.len()),
             initial,
             effects,
-            leave: Vec::new(),
+            overwrite_rules: Vec::new(),
         };
         Some((values, states))
     }
 
-    /// Bytes that this holds, about.
+    /// Returns the approximate memory use in bytes.
     pub fn memory(&self) -> usize {
         self.entries.capacity() * size_of::<Entry<'_>>()
             + self.classes.capacity() * (size_of::<Class<'_>>() + size_of::<Effect>())

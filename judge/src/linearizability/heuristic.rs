@@ -1,4 +1,4 @@
-//! Runs a model's own search for an order ([`guided`](crate::guided)) before the general one.
+//! Runs a model's own heuristic search ([`guided`](crate::guided)) before the general search.
 
 use super::Linearizable;
 use super::entries::position;
@@ -9,14 +9,15 @@ use crate::guided::{BYTES_PER_OPERATION, Effort};
 use crate::history::Operation;
 use crate::model::Model;
 
-/// From this many operations on, it looks for a violation where the heuristic stalls before it lets it try hard.
+/// Minimum number of operations for which a short first attempt, and a search for a violation where it stalls, precede
+/// the full attempt.
 const MIN_OPERATIONS_TO_REFUTE: u64 = 8_000;
 
-/// Steps for each operation that the heuristic may take without progress when it first tries hard.
+/// Number of steps per operation that the first full attempt may take without progress.
 const STALLED_STEPS_PER_OPERATION: u64 = 8;
 
 impl<M: Model> Linearizable<M> {
-    /// Returns a verified order, or a few operations that have none. `None` leaves the object to the general search.
+    /// Returns a verified linearization or a small counterexample. `None` leaves the object to the general search.
     pub(super) fn try_heuristic(
         &self,
         operations: &[Operation<'_>],
@@ -50,7 +51,7 @@ impl<M: Model> Linearizable<M> {
         attempt(STALLED_STEPS_PER_OPERATION * count).ok()
     }
 
-    /// Looks for a few operations without a linearization, near the one that completes at a position.
+    /// Searches for a small counterexample near the operation that completes at position `at`.
     fn refute_at(
         &self,
         operations: &[Operation<'_>],
@@ -60,7 +61,7 @@ impl<M: Model> Linearizable<M> {
         let stuck = operations
             .iter()
             .position(|one| one.completed_at == Some(at))?;
-        self.few(
+        self.counterexample(
             operations,
             &Traces::under::<M>(operations),
             position(stuck),

@@ -1,59 +1,56 @@
-//! What the whole history tells before the search begins, for objects that hold one value.
+//! Preprocesses the whole history of a single-value object, such as a register, to shrink the search space.
 //!
-//! Values are mostly unique: a read then tells which write it saw. Each rule below leaves the answer as
-//! it is; together they make histories of our own workloads nearly free of choices, even with many
-//! operations of unknown outcome. *Observer* of v: an entry that is possible only while the object
-//! holds v (a read of v, a cas from v). *Installer* of v: a write of v, a cas to v.
+//! Written values are usually unique, so a read identifies the write that it saw. Each rule below preserves the result.
+//! Together they leave almost no choices in the histories of the built-in workloads, even with many indeterminate
+//! operations. An *observer* of v is an entry that is possible only while the object holds v: a read of v or a CAS from
+//! v. An *installer* of v is a write of v or a CAS to v.
 //!
-//! 1. **What nothing observes need not have happened.** An optional entry whose value has no observer
-//!    is dropped. Take any linearization with it: whatever follows it directly is not an observer of
-//!    its value, so it observes nothing, so it is a write; leaving the entry out changes no result.
-//!    Failed operations are no observers here (they did not happen), so no absence is ever observed.
-//! 2. **What can't have happened, has not.** An optional entry that observes a value without installer,
-//!    which is not the initial one, is dropped.
-//! 3. **What was seen, has happened before.** If v is not the initial value and has one installer, that
-//!    one takes effect before any observer of v does, hence before the earliest deadline of these: it
-//!    gets that deadline, also if it was optional. So all optional entries with unique values are
-//!    either dropped or get a deadline.
-//! 4. **A unique value does not come back** ([`Leave`]). Once the object stops holding it, no observer
-//!    can follow: while a read of it is still to come, or while the one cas from it is, nothing else
-//!    may replace it.
-//! 5. **An unobserved write waits.** A write with a deadline whose value has no observer is invisible if
-//!    something is written directly after it. The search lets it take effect together with the next
-//!    write, or at its own deadline; why nothing is missed by this: [`super::search`].
+//! 1. **Drop optional entries whose value has no observer.** In any linearization that includes such an entry, the next
+//!    entry does not observe its value, so it must be a blind write, and omitting the entry changes no result. Failed
+//!    operations are not observers, since they did not take effect, so the absence of a value is never observed.
+//! 2. **Drop impossible optional entries**: those that observe a value that has no installer and is not the initial
+//!    value.
+//! 3. **Tighten the deadline of a sole installer.** If v is not the initial value and has one installer, that installer
+//!    takes effect before every observer of v. It therefore inherits their earliest deadline, even if it was optional.
+//!    As a result, every optional entry with a unique value is either dropped or given a deadline.
+//! 4. **A unique value never returns** ([`OverwriteRule`]). No observer can follow once it has been overwritten. While
+//!    a read of it or the one CAS from it is still pending, nothing else may overwrite it.
+//! 5. **Defer unobserved writes.** A write with a deadline whose value has no observer is invisible if another write
+//!    follows it directly. The search linearizes it together with the next write, or at its own deadline.
+//!    [`super::moves`] explains why this misses no linearization.
 //!
-//! With rules 1 to 3 done to a fixed point, it is plain that there is no linearization where an observer
-//! has no installer, an installer is called after its deadline, two cas from one unique value succeeded,
-//! [`zones`] contradict one another, or a value was seen after it was [`overwritten`]. Where all values are unique,
-//! [`chains`] gives the answer without a search.
+//! After rules 1 to 3 reach a fixed point, the history is not linearizable if an observer has no installer, an
+//! installer is called after its deadline, two CAS operations from the same unique value succeeded, two [`zones`]
+//! conflict, or a value was observed after it was [`overwritten`]. If all values are unique, [`chains`] decides the
+//! history without a search.
 
 use super::chains;
 use super::entries::{Entry, NEVER, Values};
 use super::{overwritten, zones};
 
-/// An order of the entries that is a linearization, or some of them that contradict one another, each in the
-/// place of others that it can't go with.
+/// A linearization, or some entries that are involved in a contradiction. Each of these may stand for further entries
+/// that it conflicts with.
 pub type Proof = Result<Vec<u32>, Vec<u32>>;
 
-/// When a unique value may be replaced. All of it is void for values that can come back.
+/// The conditions for overwriting a unique value. Values that can recur have no conditions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Leave {
-    /// Not before this call: that of the last read of the value.
+pub struct OverwriteRule {
+    /// The call of the last read of the value. The value cannot be overwritten before then.
     pub last_read_call: Option<u32>,
-    /// Only by this entry: the cas from it that must happen.
+    /// The successful CAS from the value, which is the only entry that may overwrite it.
     pub only_by: Option<u32>,
 }
 
-/// Entries that observe and install each value.
+/// The numbers of entries that observe and install a value.
 #[derive(Clone, Copy, Debug, Default)]
 struct Users {
     observers: u32,
     installers: u32,
-    /// The installer, if there is one.
+    /// The installer. Meaningful only if there is exactly one.
     installer: u32,
 }
 
-/// Applies the rules. What they tell, if that is the answer.
+/// Applies the rules, and returns the result if they decide the history.
 pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof> {
     let mut users = count(entries, values);
     let lacks_users = |(value, users): (u32, &Users)| match users.installers {
@@ -99,12 +96,12 @@ fn count(entries: &[Entry<'_>], values: &Values) -> Vec<Users> {
     users
 }
 
-/// Whether the object begins to hold a value at most once.
+/// Returns whether a value is installed at most once, counting the initial state as an installation.
 fn is_unique(users: &[Users], value: u32, initial: u32) -> bool {
     users[value as usize].installers <= u32::from(value != initial)
 }
 
-/// Rules 1 and 2, until nothing changes: a dropped cas is no observer and no installer any more.
+/// Applies rules 1 and 2 up to a fixed point. Dropping a CAS removes both an observer and an installer.
 fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<Users>) {
     let effect = |entry: &Entry<'_>| values.effects[entry.class as usize];
     let mut installers: Vec<Vec<u32>> = vec![Vec::new(); values.count as usize];
@@ -149,7 +146,7 @@ fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<U
     entries.retain(|_| !dropped.next().unwrap_or(false));
 }
 
-/// Rule 3. An entry that is not possible, if it shows one.
+/// Applies rule 3. Fails with the index of an entry that cannot be linearized.
 fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) -> Result<(), u32> {
     let mut changes: Vec<u32> = Vec::new();
     for at in 0..entries.len() {
@@ -168,13 +165,13 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) ->
         if users.installers == 1 {
             let installer = &mut entries[users.installer as usize];
             installer.deadline = installer.deadline.min(deadline);
-            // What a cas observes is older still.
+            // The value that a CAS observed must have been installed even earlier.
             if values.effects[installer.class as usize].observes.is_some() {
                 changes.push(users.installer);
             }
         }
     }
-    // By deadline, so that each is lowered once: nothing earlier comes after.
+    // Propagate in deadline order, so that each deadline is lowered only once.
     changes.sort_unstable_by_key(|at| entries[*at as usize].deadline);
     for change in changes {
         let mut at = change;
@@ -201,9 +198,9 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) ->
     late.map_or(Ok(()), |(at, _)| Err(at))
 }
 
-/// Rules 4 and 5. Two entries, if both must be the one cas from a value.
+/// Applies rules 4 and 5. Fails with two entries that are both a successful CAS from the same unique value.
 fn mark(entries: &mut [Entry<'_>], values: &mut Values, users: &[Users]) -> Result<(), Vec<u32>> {
-    values.leave = vec![Leave::default(); values.count as usize];
+    values.overwrite_rules = vec![OverwriteRule::default(); values.count as usize];
     for (at, entry) in (0..).zip(entries) {
         let effect = values.effects[entry.class as usize];
         if let (None, Some(value)) = (effect.observes, effect.installs) {
@@ -215,11 +212,11 @@ fn mark(entries: &mut [Entry<'_>], values: &mut Values, users: &[Users]) -> Resu
         if !is_unique(users, value, values.initial) || entry.deadline == NEVER {
             continue;
         }
-        let leave = &mut values.leave[value as usize];
+        let rule = &mut values.overwrite_rules[value as usize];
         match effect.installs {
-            None => leave.last_read_call = leave.last_read_call.max(Some(entry.call)),
+            None => rule.last_read_call = rule.last_read_call.max(Some(entry.call)),
             Some(to) if to != value => {
-                if let Some(other) = leave.only_by.replace(at) {
+                if let Some(other) = rule.only_by.replace(at) {
                     return Err(vec![other, at]);
                 }
             }

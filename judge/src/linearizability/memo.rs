@@ -1,5 +1,5 @@
-//! The configurations that were tried, in full: no hash stands in for one, so no collision can make a
-//! verdict false.
+//! The cache of visited configurations. They are stored in full rather than as hashes, so a collision cannot cause a
+//! wrong verdict.
 
 use super::moves::Configuration;
 use super::slots::Slots;
@@ -8,29 +8,33 @@ use rustc_hash::FxHashMap;
 /// The end of a list in [`Memo::sets`].
 const NONE: u32 = u32::MAX;
 
-/// Configurations by rank, state and the entries done; for each of these, the sets of optional entries
-/// used, none of which contains another: whatever completes a configuration completes one that differs
-/// in having used fewer.
+/// The visited configurations, keyed by rank, state and linearized entries.
+///
+/// Each key has a list of the sets of optional entries used, in which no set contains another. A configuration that
+/// used fewer optional entries subsumes one that used more, because every continuation of the latter also works for the
+/// former.
 pub struct Memo<S> {
     first: FxHashMap<(u32, u32, S), u32>,
-    /// Sets with the place of the next one of the same list.
+    /// Linked lists of sets: each set with the index of the next one in its list.
     sets: Vec<(S, u32)>,
-    /// Whether optional entries are used at all.
+    /// Whether optional entries are tracked at all.
     optional: bool,
-    /// The most sets of a list, and whether more were offered.
-    sets_max: usize,
-    thinned: bool,
-    /// Bytes of sets outside their values.
+    /// Maximum length of a list.
+    max_sets: usize,
+    /// Whether a configuration was rejected because its list was full.
+    discarded: bool,
+    /// Heap memory owned by the sets, in bytes.
     heap: usize,
 }
 
 impl<S: Slots> Memo<S> {
-    /// `sets_max`: of configurations that differ in the optional entries used only so many are
-    /// admitted; then that none is left says nothing, if it was [`thinned`](Self::thinned).
-    pub fn new(optional: bool, sets_max: usize) -> Self {
+    /// Creates a cache that admits at most `max_sets` configurations that differ only in the optional entries used.
+    /// Once it has [`discarded`](Self::thinned) a configuration, running out of configurations no longer refutes the
+    /// history.
+    pub fn new(optional: bool, max_sets: usize) -> Self {
         Self {
-            sets_max,
-            thinned: false,
+            max_sets,
+            discarded: false,
             first: FxHashMap::default(),
             sets: Vec::new(),
             optional,
@@ -45,24 +49,24 @@ impl<S: Slots> Memo<S> {
         }
     }
 
-    /// Remembers a configuration; false if it, or one that used fewer optional entries, is known.
+    /// Records a configuration. Returns false if it is rejected, normally because a known configuration subsumes it.
     pub fn admit(&mut self, configuration: &Configuration<S>) -> bool {
         use std::collections::hash_map::Entry;
         let used = &configuration.used;
         let list = match self.first.entry(key(configuration)) {
-            Entry::Vacant(place) => {
+            Entry::Vacant(slot) => {
                 self.heap += configuration.done.heap();
                 if self.optional {
-                    place.insert(self.sets.len() as u32);
+                    slot.insert(self.sets.len() as u32);
                     self.sets.push((used.clone(), NONE));
                     self.heap += used.heap();
                 } else {
-                    place.insert(NONE);
+                    slot.insert(NONE);
                 }
                 return true;
             }
             Entry::Occupied(_) if !self.optional => return false,
-            Entry::Occupied(place) => place.into_mut(),
+            Entry::Occupied(slot) => slot.into_mut(),
         };
         let first = *list;
         let (mut at, mut length, mut contained) = (first, 0, false);
@@ -75,11 +79,11 @@ impl<S: Slots> Memo<S> {
             length += 1;
             at = *next;
         }
-        if length >= self.sets_max && !contained {
-            self.thinned = true;
+        if length >= self.max_sets && !contained {
+            self.discarded = true;
             return false;
         }
-        // Sets that contain this one leave the list.
+        // Unlink the sets that the new one subsumes.
         let new = self.sets.len() as u32;
         *list = new;
         self.heap += used.heap();
@@ -98,12 +102,12 @@ impl<S: Slots> Memo<S> {
         true
     }
 
-    /// Whether a configuration was turned away that no other contains.
-    pub fn thinned(&self) -> bool {
-        self.thinned
+    /// Returns whether a configuration was rejected only because of `max_sets`.
+    pub fn discarded(&self) -> bool {
+        self.discarded
     }
 
-    /// Whether a configuration that was admitted is still not contained in another.
+    /// Returns whether an admitted configuration has not been subsumed by a later one.
     pub fn is_current(&self, configuration: &Configuration<S>) -> bool {
         if !self.optional {
             return true;
@@ -119,20 +123,22 @@ impl<S: Slots> Memo<S> {
         false
     }
 
-    /// Bytes that this holds, or will when the next configuration is admitted.
+    /// Returns the memory use in bytes, including any growth that the next insertion would cause.
     pub fn memory(&self) -> usize {
-        let place = size_of::<(u32, u32, S)>() + size_of::<u32>() + 1;
-        // A table is copied when it grows.
-        let growth = match self.first.len() == self.first.capacity() {
-            true => 3,
-            false => 1,
+        let slot = size_of::<(u32, u32, S)>() + size_of::<u32>() + 1;
+        // While a table grows, both the old and the new allocation exist.
+        let growth = if self.first.len() == self.first.capacity() {
+            3
+        } else {
+            1
         };
-        let sets = match self.sets.len() == self.sets.capacity() {
-            true => 3 * self.sets.capacity(),
-            false => self.sets.capacity(),
+        let sets = if self.sets.len() == self.sets.capacity() {
+            3 * self.sets.capacity()
+        } else {
+            self.sets.capacity()
         };
-        // Tables are filled to seven eighths.
-        self.first.capacity() * growth * place * 8 / 7 + sets * size_of::<(S, u32)>() + self.heap
+        // The maximum load factor of a hash table is 7/8.
+        self.first.capacity() * growth * slot * 8 / 7 + sets * size_of::<(S, u32)>() + self.heap
     }
 }
 

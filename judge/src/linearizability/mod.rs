@@ -1,30 +1,29 @@
-//! Linearizability: every operation seems to take effect at one moment between its invocation and its
-//! completion (Herlihy and Wing 1990).
+//! Checks linearizability: every operation appears to take effect atomically at some instant between its invocation and
+//! its completion (Herlihy and Wing 1990).
 //!
-//! Objects are judged one by one:
+//! Each object is checked separately. This file distributes the objects over threads, within the budget.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | [`special`](crate::special) | answers for some objects that need no search |
-//! | `heuristic` | runs the model's own search for an order first, where it has one |
-//! | `entries` | the operations of an object that happened, or may have, and what they do |
-//! | `look_ahead`, `zones`, `chains`, `overwritten` | what the whole history tells of objects that hold one value: often the answer |
-//! | `schedule` | who can take effect when, as bare numbers |
-//! | `moves`, `memo`, `states`, `slots` | the configurations of the search, and the steps between them |
-//! | `search`, `depth`, `breadth`, `window` | the search for an order, in several ways |
-//! | `few` | a few operations that have none by themselves |
-//! | `explain` | why there is none |
-//! | [`Online`] | the same while the history is still being recorded |
-//!
-//! This file deals the objects out to threads, under the limits of the budget.
+//! | [`special`](crate::special) | decides some data types without a search |
+//! | `heuristic` | runs the model's own heuristic search first, if it has one |
+//! | `entries` | the operations of an object that took effect or may have |
+//! | `look_ahead`, `zones`, `chains`, `overwritten` | preprocess single-value objects, which often decides them |
+//! | `schedule` | which entries can take effect at each point |
+//! | `moves`, `memo`, `states`, `slots` | the configurations of the search, and the transitions between them |
+//! | `search`, `depth`, `breadth`, `window` | the search strategies |
+//! | `counterexample` | finds a small subset of the operations that is not linearizable |
+//! | `confirm` | verifies the linearizations that were found |
+//! | `explain` | explains a violation |
+//! | [`Online`] | checks a history while it is being recorded |
 
 mod breadth;
 mod chains;
 mod confirm;
+mod counterexample;
 mod depth;
 mod entries;
 pub(crate) mod explain;
-mod few;
 mod heuristic;
 mod look_ahead;
 mod memo;
@@ -46,59 +45,59 @@ pub use online::Online;
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::history::Operation;
-use crate::model::{Model, Register, of_registers};
+use crate::model::{Model, Register, is_register_op};
 use crate::special::Decision;
 use crate::verdict::{Budget, Checker, Validity, Verdict, Watch};
 use crate::{History, Key, Op, Ret, stats};
 use entries::{Entries, NEVER, position};
 use rustc_hash::FxHashMap;
-use search::{Answer, Limit, Limits, MORE, SearchResult, first_try, search};
+use search::{Answer, GROWTH_FACTOR, Limit, Limits, SearchResult, first_try, search};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// At the first go an object gets so many configurations, or what [`search`] tries first if that is more,
-/// and [`MORE`] times as many at each further one: so that one hard object does not keep an easy violation
-/// from being found.
-const FIRST_GO: u64 = 4_000;
+/// Minimum number of configurations that each object gets in the first round. Each later round allows [`GROWTH_FACTOR`]
+/// times as many, so that one hard object cannot hide an easy violation in another.
+const FIRST_ROUND_CONFIGURATIONS: u64 = 4_000;
 
-/// After so many configurations a look for a few operations that contradict one another costs less than going on.
-const WORTH_FEW: u64 = 32_000;
+/// Number of configurations after which searching for a small counterexample is cheaper than continuing.
+const MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE: u64 = 32_000;
 
-/// Objects with fewer operations in all are judged before a thread would have started.
-const WORTH_THREADS: usize = 4_000;
+/// Minimum total number of operations for which threads are worth their startup cost.
+const MIN_OPERATIONS_FOR_THREADS: usize = 4_000;
 
-/// Tables begin with room for a short history, which would otherwise spend most of its time on growing them.
-const RESERVED_MAX: usize = 400;
-/// More threads would share the memory without being faster.
-const THREADS_MAX: usize = 8;
+/// Maximum initial capacity of tables. Without preallocation, a short history would spend most of its time growing
+/// them.
+const MAX_PREALLOCATED: usize = 400;
+/// Maximum number of threads. More would split the memory budget further without being faster.
+const MAX_THREADS: usize = 8;
 
-/// Judges the operations that `owns` picks, against a model.
+/// Checks the operations selected by `owns` for linearizability with respect to a model.
 #[derive(Clone)]
 pub struct Linearizable<M> {
     initial: M,
     owns: Arc<dyn Fn(&Op) -> bool + Send + Sync>,
 }
 
-/// One of the goes at the objects that are undecided.
+/// One round of attempts at the undecided objects.
 #[derive(Clone, Copy)]
-struct Go {
-    /// Counted from 0.
+struct Round {
+    /// Counts from 0.
     number: u32,
     deadline: Instant,
     memory: usize,
 }
 
-impl Go {
-    /// For an object with so many operations.
+impl Round {
+    /// Returns this round's limits for an object with the given number of operations.
     fn limits(self, operations: usize) -> Limits {
-        let first = FIRST_GO.max(first_try(operations));
-        let at_go = |number: u32| first.saturating_mul(MORE.saturating_pow(number));
+        let first = FIRST_ROUND_CONFIGURATIONS.max(first_try(operations));
+        let at_round = |number: u32| first.saturating_mul(GROWTH_FACTOR.saturating_pow(number));
         Limits {
             deadline: self.deadline,
             memory: self.memory,
-            configurations: at_go(self.number),
-            tried: self.number.checked_sub(1).map_or(0, at_go),
+            configurations: at_round(self.number),
+            tried: self.number.checked_sub(1).map_or(0, at_round),
         }
     }
 }
@@ -116,14 +115,14 @@ impl Object<'_> {
 }
 
 impl Linearizable<Register> {
-    /// Registers that hold nothing at first, with read, write and cas.
+    /// Creates a checker for registers that are initially nil and support read, write and CAS.
     pub fn cas_register() -> Self {
-        Self::new(Register::default(), of_registers)
+        Self::new(Register::default(), is_register_op)
     }
 }
 
 impl<M: Model> Linearizable<M> {
-    /// `initial` is the state of every object before its first operation.
+    /// Creates a checker. `initial` is the state of every object before its first operation.
     pub fn new(initial: M, owns: impl Fn(&Op) -> bool + Send + Sync + 'static) -> Self {
         Self {
             initial,
@@ -131,16 +130,21 @@ impl<M: Model> Linearizable<M> {
         }
     }
 
-    /// The judgement of a history while it is being recorded.
+    /// Returns a checker that processes a history while it is being recorded.
     pub fn online(&self, budget: Budget) -> Online<M> {
         Online::new(self.clone(), budget)
     }
 
-    /// Judges the objects with growing limits until all are decided, one is refuted, or the budget is
-    /// used up. The answers are in the order of the objects.
-    fn judge(&self, objects: &[Object<'_>], deadline: Instant, memory: usize) -> Vec<SearchResult> {
+    /// Checks the objects with growing limits until all are decided, one is refuted, or the budget runs out. The
+    /// results are in the same order as the objects.
+    fn check_objects(
+        &self,
+        objects: &[Object<'_>],
+        deadline: Instant,
+        memory: usize,
+    ) -> Vec<SearchResult> {
         let mut answers: Vec<Option<SearchResult>> = objects.iter().map(|_| None).collect();
-        for go in 0.. {
+        for round in 0.. {
             let undecided: Vec<usize> = (0..objects.len())
                 .filter(|at| {
                     answers[*at]
@@ -156,37 +160,43 @@ impl<M: Model> Linearizable<M> {
                 break;
             }
             let operations = undecided.iter().map(|at| objects[*at].operations.len());
-            let threads = match go == 0 && operations.sum::<usize>() < WORTH_THREADS {
-                true => 1,
-                false => std::thread::available_parallelism()
+            let threads = if round == 0 && operations.sum::<usize>() < MIN_OPERATIONS_FOR_THREADS {
+                1
+            } else {
+                std::thread::available_parallelism()
                     .map_or(1, |threads| threads.get())
-                    .min(THREADS_MAX)
-                    .min(undecided.len()),
+                    .min(MAX_THREADS)
+                    .min(undecided.len())
             };
-            let go = Go {
-                number: go,
+            let round = Round {
+                number: round,
                 deadline,
                 memory: memory / threads,
             };
-            for (at, found) in self.go(objects, &undecided, go, threads) {
+            for (at, found) in self.round(objects, &undecided, round, threads) {
                 answers[at] = Some(found);
             }
-            self.refute_by_few(objects, &mut answers, go);
+            self.refute_by_counterexample(objects, &mut answers, round);
         }
         answers.into_iter().flatten().collect()
     }
 
-    /// Looks for a few operations that show it where the search did not get through, in the order of how little
-    /// there is to look at, until they are found for one object.
-    fn refute_by_few(&self, objects: &[Object<'_>], answers: &mut [Option<SearchResult>], go: Go) {
+    /// Searches the undecided objects for a small counterexample, smallest object first, and stops at the first one
+    /// found.
+    fn refute_by_counterexample(
+        &self,
+        objects: &[Object<'_>],
+        answers: &mut [Option<SearchResult>],
+        round: Round,
+    ) {
         let open = answers
             .iter_mut()
             .zip(objects)
             .filter_map(|(found, object)| {
                 let found = found.as_mut()?;
                 let is_open = found.answer == Answer::OutOf(Limit::Configurations);
-                let limits = go.limits(object.operations.len());
-                let is_worth_it = limits.configurations >= WORTH_FEW;
+                let limits = round.limits(object.operations.len());
+                let is_worth_it = limits.configurations >= MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE;
                 (is_open && is_worth_it).then_some((found, object))
             });
         let mut open: Vec<(&mut SearchResult, &Object<'_>)> = open.collect();
@@ -194,33 +204,35 @@ impl<M: Model> Linearizable<M> {
         for (found, object) in open {
             let [stuck] = found.near[..] else { continue };
             let traces = Traces::under::<M>(&object.operations);
-            let limits = go.limits(object.operations.len());
-            if let Some(few) = self.few(&object.operations, &traces, stuck, limits) {
+            let limits = round.limits(object.operations.len());
+            if let Some(counterexample) =
+                self.counterexample(&object.operations, &traces, stuck, limits)
+            {
                 found.answer = Answer::NotLinearizable;
-                found.near = few;
+                found.near = counterexample;
                 return;
             }
         }
     }
 
-    fn go(
+    fn round(
         &self,
         objects: &[Object<'_>],
         undecided: &[usize],
-        go: Go,
+        round: Round,
         threads: usize,
     ) -> Vec<(usize, SearchResult)> {
-        let judged = |at: usize| {
+        let checked = |at: usize| {
             let operations = &objects[at].operations;
-            let limits = go.limits(operations.len());
+            let limits = round.limits(operations.len());
             let found = self.try_heuristic(operations, limits);
             (
                 at,
-                found.unwrap_or_else(|| self.judge_one(operations, NEVER, limits)),
+                found.unwrap_or_else(|| self.check_object(operations, NEVER, limits)),
             )
         };
         if threads == 1 {
-            return undecided.iter().map(|at| judged(*at)).collect();
+            return undecided.iter().map(|at| checked(*at)).collect();
         }
         let next = AtomicUsize::new(0);
         let answers = Mutex::new(Vec::with_capacity(undecided.len()));
@@ -228,7 +240,7 @@ impl<M: Model> Linearizable<M> {
             for _ in 0..threads {
                 scope.spawn(|| {
                     while let Some(at) = undecided.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        let found = judged(*at);
+                        let found = checked(*at);
                         answers
                             .lock()
                             .unwrap_or_else(PoisonError::into_inner)
@@ -240,7 +252,8 @@ impl<M: Model> Linearizable<M> {
         answers.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An order of one object's operations, or some that are near the reason why there is none; `None` if that takes a longer search.
+    /// Makes one short attempt at an object. Returns a linearization, or some operations near the violation, or `None`
+    /// if a longer search is needed.
     pub(crate) fn at_first_try(
         &self,
         operations: &[Operation<'_>],
@@ -252,7 +265,7 @@ impl<M: Model> Linearizable<M> {
             configurations: 0,
             tried: 0,
         };
-        let found = self.judge_one(operations, NEVER, limits);
+        let found = self.check_object(operations, NEVER, limits);
         match found.answer {
             Answer::Linearizable(order) => Some(Ok(order)),
             Answer::NotLinearizable => Some(Err(found.near)),
@@ -260,9 +273,9 @@ impl<M: Model> Linearizable<M> {
         }
     }
 
-    /// Judges what one object's operations had shown just before position `end`. An order that shows it, and
-    /// what is near the reason why there is none, are positions among them.
-    fn judge_one(&self, operations: &[Operation<'_>], end: u32, limits: Limits) -> SearchResult {
+    /// Checks one object's operations as they are known just before position `end`. The linearization and the suspects
+    /// in the result are indices into `operations`.
+    fn check_object(&self, operations: &[Operation<'_>], end: u32, limits: Limits) -> SearchResult {
         if Instant::now() > limits.deadline {
             return Answer::OutOf(Limit::Time).into();
         }
@@ -323,16 +336,16 @@ impl<M: Model + 'static> Checker for Linearizable<M> {
 }
 
 impl<M: Model + 'static> Linearizable<M> {
-    /// Judges operations, in the order of their positions of invocation, by these positions.
+    /// Checks operations, which must be sorted by invocation position. Their positions define real-time order.
     pub fn check_operations(&self, operations: &[Operation<'_>], budget: Budget) -> Verdict {
         let started = Instant::now();
         let objects = objects::<M>(operations, |op| (self.owns)(op));
-        let judged: usize = objects.iter().map(|object| object.operations.len()).sum();
+        let checked: usize = objects.iter().map(|object| object.operations.len()).sum();
         if !any_succeeded(&objects) {
             return stats::nothing_succeeded(operations.iter().any(Operation::is_ignored_nil_read))
-                .with("judged", judged);
+                .with("judged", checked);
         }
-        let answers = self.judge(&objects, budget.deadline(started), budget.memory);
+        let answers = self.check_objects(&objects, budget.deadline(started), budget.memory);
         let refuted: Vec<(&Object<'_>, &SearchResult)> = objects
             .iter()
             .zip(&answers)
@@ -355,28 +368,28 @@ impl<M: Model + 'static> Linearizable<M> {
         let configurations: u64 = answers.iter().map(|found| found.configurations).sum();
         verdict
             .with("objects", objects.len())
-            .with("judged", judged)
+            .with("judged", checked)
             .with("configurations", configurations)
             .with("check_ms", started.elapsed().as_millis() as u64)
     }
 }
 
-/// The objects that operations concern, in order, each with its operations in the order of their invocations.
+/// Partitions operations by object. The objects are sorted by key, and their operations stay in invocation order.
 pub(crate) fn objects<'a, M: Model>(
     operations: &[Operation<'a>],
     owns: impl Fn(&Op) -> bool,
 ) -> Vec<Object<'a>> {
-    let mut places: FxHashMap<Option<Key>, usize> = FxHashMap::default();
+    let mut slot_by_key: FxHashMap<Option<Key>, usize> = FxHashMap::default();
     let mut objects: Vec<Object<'a>> = Vec::new();
-    let mut place = 0;
+    let mut slot = 0;
     for operation in operations.iter().filter(|operation| owns(operation.op())) {
         let is_understood = |ret| M::understands(operation.op(), ret);
         if !operation.ret().is_none_or(is_understood) && operation.op().is_read_only() {
             continue;
         }
         let key = M::partition(operation.op());
-        if objects.get(place).is_none_or(|last| last.key != key) {
-            place = *places.entry(key).or_insert_with_key(|key| {
+        if objects.get(slot).is_none_or(|last| last.key != key) {
+            slot = *slot_by_key.entry(key).or_insert_with_key(|key| {
                 // The first object is often the only one.
                 let expected = if objects.is_empty() {
                     operations.len()
@@ -385,12 +398,12 @@ pub(crate) fn objects<'a, M: Model>(
                 };
                 objects.push(Object {
                     key: key.clone(),
-                    operations: Vec::with_capacity(expected.min(RESERVED_MAX)),
+                    operations: Vec::with_capacity(expected.min(MAX_PREALLOCATED)),
                 });
                 objects.len() - 1
             });
         }
-        objects[place].operations.push(*operation);
+        objects[slot].operations.push(*operation);
     }
     objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
     objects
@@ -402,7 +415,7 @@ fn any_succeeded(objects: &[Object<'_>]) -> bool {
         .any(|object| object.operations.iter().any(Operation::is_ok))
 }
 
-/// The verdict if some object could not be judged.
+/// Returns an unknown verdict if any object is undecided.
 fn undecided(
     objects: &[Object<'_>],
     answers: &[SearchResult],
@@ -432,7 +445,7 @@ fn undecided(
         .count();
     Some(
         Verdict::unknown(format!(
-            "{what} with {} of {} objects undecided; the hardest, {}, was followed through {} of {completed} completed operations over {} configurations",
+            "{what} with {} of {} objects undecided; for the hardest, {}, the search linearized {} of {completed} completed operations and visited {} configurations",
             open.len(),
             objects.len(),
             object.name(),

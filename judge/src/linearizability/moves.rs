@@ -1,37 +1,34 @@
-//! The steps from one configuration of an object to the next.
+//! The transitions between the configurations of the search.
 //!
-//! Operations take effect one by one, none before its call, each by its deadline. What has been decided
-//! is a [`Configuration`]: the rank of the first deadline not yet met, which of the entries open then
-//! have taken effect, and the state. As every entry of a lower rank has taken effect, and none that is
-//! called later, these few words stand for the exact set of linearized operations.
+//! Operations are linearized one at a time, each after its call and by its deadline. A [`Configuration`] consists of
+//! the rank of the first unmet deadline, the open entries that are already linearized, and the model's state. Every
+//! entry of a lower rank is linearized, and no entry called after that deadline is, so these few machine words
+//! represent the exact set of linearized operations.
 //!
-//! What keeps the number of configurations small, each time because a linearization that begins in one
-//! way can be changed into one that begins in another, with no more optional entries:
+//! The following rules keep the number of configurations small. Each is sound because any linearization can be
+//! transformed into one that obeys the rule and uses no more optional entries.
 //!
-//! - *Reads first.* A read that is open and possible takes effect at once: moving it to the front of
-//!   the rest changes nothing for the others.
-//! - *Equals in order.* Of open entries of one class only the one with the earliest deadline is tried:
-//!   if another came first, the two could change places.
-//! - *Fewer is better.* An optional entry that changes nothing is not tried (a write of the value that
-//!   is held does change something if unobserved writes wait to be overwritten). A configuration is not
-//!   tried if one that differs only in having used fewer optional entries was
-//!   ([`Memo`](super::memo::Memo)).
-//! - *An optional entry waits for its observer*, where the state is a value. Take a linearization with
-//!   the fewest optional entries. What directly follows one of these observes its value: if not, it
-//!   would replace the value unseen, and the entry could be left out. So an optional entry is tried
-//!   only while an observer of its value is open: an entry with a deadline, or an optional cas that
-//!   can be tried for the same reason.
-//! - *A unique value does not come back* (rule 4 of [`look_ahead`](super::look_ahead)).
-//! - *An unobserved write waits* (rule 5): it takes effect together with the next write, just before
-//!   it, or at its own deadline. Take a linearization that begins with an unobserved write x. Whatever
-//!   follows directly can't observe, so it is another write, and so on until either an entry that is
-//!   not an unobserved write, or the entry of the next deadline; all of these are open now, since the
-//!   entry of the next deadline has not taken effect before. That one can be tried first with x, and
-//!   all other open unobserved writes, just before it: in place they would have been overwritten
-//!   unseen just the same.
+//! - *Reads go first.* An open read that is possible is linearized immediately. Moving it to the front affects no other
+//!   entry.
+//! - *Equivalent entries go in deadline order.* Among the open entries of one class, only the one with the earliest
+//!   deadline is tried. If another came first, the two could be swapped.
+//! - *Fewer optional entries are better.* An optional entry that changes nothing is not tried. (Rewriting the current
+//!   value does count as a change if there are deferred writes for it to overwrite.) A configuration is skipped if a
+//!   visited one differs only in having used fewer optional entries ([`Memo`](super::memo::Memo)).
+//! - *An optional entry waits for an observer*, if the state is a single value. In a linearization with the fewest
+//!   optional entries, each of them is directly followed by an observer of its value; otherwise it would be overwritten
+//!   unseen and could be omitted. An optional entry is therefore tried only while an observer of its value is open: an
+//!   entry with a deadline, or an optional CAS that qualifies by the same rule.
+//! - *A unique value never returns* (rule 4 of [`look_ahead`](super::look_ahead)).
+//! - *Unobserved writes are deferred* (rule 5) until just before the next write, or until their own deadline. Consider
+//!   a linearization that starts with an unobserved write x. The next entry cannot be an observer, so it is another
+//!   write. This continues up to an entry y that is either not an unobserved write or has the next deadline. All these
+//!   entries are open now, since the entry with the next deadline has not been linearized before them. So y can be
+//!   tried first, with x and all other open unobserved writes just before it. In their original positions they would
+//!   have been overwritten unseen as well.
 
 use super::entries::NEVER;
-use super::schedule::{Crowd, OptionalClass, Schedule};
+use super::schedule::{ClassView, OptionalClass, Schedule};
 use super::slots::Slots;
 use super::states::Transitions;
 
@@ -39,14 +36,14 @@ use super::states::Transitions;
 pub struct Configuration<S> {
     pub rank: u32,
     pub state: u32,
-    /// Of the entries open at `rank`.
+    /// The slots of the entries that are open at `rank` and already linearized.
     pub done: S,
-    /// Of the optional entries.
+    /// The slots of the optional entries that have been linearized.
     pub used: S,
 }
 
 impl<S: Slots> Configuration<S> {
-    /// Nothing has taken effect yet.
+    /// Returns the initial configuration, in which nothing is linearized.
     pub fn first(state: u32) -> Self {
         Self {
             rank: 0,
@@ -57,21 +54,21 @@ impl<S: Slots> Configuration<S> {
     }
 }
 
-/// An entry that can take effect, and the state afterwards.
+/// An entry that can be linearized next, and the resulting state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     pub entry: u32,
     pub state: u32,
 }
 
-/// What can happen in a configuration.
+/// Generates and applies the moves of a configuration.
 pub struct Moves<'s> {
     pub schedule: &'s Schedule,
     states: &'s mut dyn Transitions,
-    /// Whether optional entries may take effect any number of times: fewer configurations, but only
-    /// that there is no linearization then says something.
+    /// Whether optional entries may take effect any number of times. This yields fewer configurations, but only a
+    /// refutation is conclusive.
     relaxed: bool,
-    /// For each value, when it was last found to be wanted.
+    /// For each value, the last generation (`now`) in which an open entry needed it.
     wanted: Vec<u64>,
     now: u64,
 }
@@ -79,9 +76,10 @@ pub struct Moves<'s> {
 impl<'s> Moves<'s> {
     pub fn new(schedule: &'s Schedule, states: &'s mut dyn Transitions, relaxed: bool) -> Self {
         let values = schedule.values.as_ref().map_or(0, |values| values.count);
-        let wanted = match schedule.optional.is_empty() {
-            true => 0,
-            false => values as usize,
+        let wanted = if schedule.optional.is_empty() {
+            0
+        } else {
+            values as usize
         };
         Self {
             schedule,
@@ -92,12 +90,12 @@ impl<'s> Moves<'s> {
         }
     }
 
-    /// Whether configurations differ by the optional entries that were used.
+    /// Returns whether configurations are distinguished by the optional entries that they used.
     pub fn counts_optional(&self) -> bool {
         !self.relaxed && !self.schedule.optional.is_empty()
     }
 
-    /// The state at first.
+    /// Returns the initial state.
     pub fn initial(&self) -> u32 {
         self.schedule
             .values
@@ -120,15 +118,15 @@ impl<'s> Moves<'s> {
         }
     }
 
-    /// The next entry with a deadline to try, after the first `tried` of those open.
+    /// Returns the next move for an entry with a deadline, skipping the first `tried` open entries.
     pub fn next_required<S: Slots>(
         &mut self,
         from: &Configuration<S>,
         tried: &mut u32,
     ) -> Option<Move> {
         let schedule = self.schedule;
-        if let Some(crowd) = schedule.crowd() {
-            return self.next_of_crowd(&crowd, from, tried);
+        if let Some(class_view) = schedule.class_view() {
+            return self.next_by_class(&class_view, from, tried);
         }
         let open = schedule.mutators_at(from.rank);
         while let Some(entry) = open.get(*tried as usize) {
@@ -145,7 +143,7 @@ impl<'s> Moves<'s> {
                 continue;
             }
             if let Some(state) = self.transition(from.state, item.class)
-                && self.may_leave(from, *entry, state)
+                && self.may_overwrite(from, *entry, state)
             {
                 return Some(Move {
                     entry: *entry,
@@ -156,20 +154,20 @@ impl<'s> Moves<'s> {
         None
     }
 
-    /// As [`next_required`](Self::next_required): the entry of the next deadline, then the first open
-    /// entry of each other class.
-    fn next_of_crowd<S: Slots>(
+    /// Implements [`next_required`](Self::next_required) for highly concurrent schedules. It tries the entry with the
+    /// next deadline, then the first open entry of each other class.
+    fn next_by_class<S: Slots>(
         &mut self,
-        crowd: &Crowd<'_>,
+        class_view: &ClassView<'_>,
         from: &Configuration<S>,
         tried: &mut u32,
     ) -> Option<Move> {
         let schedule = self.schedule;
         let first = schedule.order[from.rank as usize];
-        while *tried as usize <= crowd.classes() {
+        while *tried as usize <= class_view.classes() {
             let entry = match *tried {
                 0 => Some(first),
-                class => crowd.at(class - 1, from.rank).find(|entry| {
+                class => class_view.at(class - 1, from.rank).find(|entry| {
                     let item = schedule.item(*entry);
                     !from.done.contains(item.slot) && schedule.is_open(item, from.rank)
                 }),
@@ -184,7 +182,7 @@ impl<'s> Moves<'s> {
                 continue;
             }
             if let Some(state) = self.transition(from.state, item.class)
-                && self.may_leave(from, entry, state)
+                && self.may_overwrite(from, entry, state)
             {
                 return Some(Move { entry, state });
             }
@@ -192,7 +190,7 @@ impl<'s> Moves<'s> {
         None
     }
 
-    /// All optional entries to try, the last first.
+    /// Appends the moves for optional entries in reverse, so that the first one to try is popped first.
     pub fn optional<S: Slots>(&mut self, from: &Configuration<S>, steps: &mut Vec<Move>) {
         let schedule = self.schedule;
         if schedule.optional_classes.is_empty() {
@@ -210,7 +208,7 @@ impl<'s> Moves<'s> {
                 && !self.has_equal(from, class.class, schedule.mutators_at(from.rank))
                 && let Some(state) = self.transition(from.state, class.class)
                 && (state != from.state || self.takes_others(from, class.class))
-                && self.may_leave(from, entry, state)
+                && self.may_overwrite(from, entry, state)
             {
                 steps.push(Move { entry, state });
             }
@@ -218,18 +216,20 @@ impl<'s> Moves<'s> {
         steps[start..].reverse();
     }
 
-    /// The next optional entry of a class.
+    /// Returns the next unused optional entry of a class, if it is open.
     fn usable<S: Slots>(&self, from: &Configuration<S>, class: &OptionalClass) -> Option<u32> {
-        let slot = match self.relaxed {
-            true => Some(class.start),
-            false => (class.start..class.end).find(|slot| !from.used.contains(*slot)),
-        }?;
+        let slot = if self.relaxed {
+            class.start
+        } else {
+            (class.start..class.end).find(|slot| !from.used.contains(*slot))?
+        };
         let entry = self.schedule.optional[slot as usize];
         let item = self.schedule.item(entry);
         self.schedule.is_open(item, from.rank).then_some(entry)
     }
 
-    /// Marks the values that some open entry with a deadline observes, or a usable cas that leads to one.
+    /// Marks the values observed by an open entry with a deadline, or by a usable optional CAS that leads to such a
+    /// value.
     fn find_wanted<S: Slots>(&mut self, configuration: &Configuration<S>) {
         let schedule = self.schedule;
         let Some(values) = &schedule.values else {
@@ -265,7 +265,7 @@ impl<'s> Moves<'s> {
         }
     }
 
-    /// Whether a write would take waiting unobserved writes with it.
+    /// Returns whether an entry of this class would also linearize deferred unobserved writes.
     fn takes_others<S: Slots>(&self, from: &Configuration<S>, class: u32) -> bool {
         let schedule = self.schedule;
         schedule.has_unobserved
@@ -278,7 +278,7 @@ impl<'s> Moves<'s> {
             })
     }
 
-    /// Whether an entry of the class is still to take effect among `before`.
+    /// Returns whether `before` contains an open entry of this class that is not yet linearized.
     fn has_equal<S: Slots>(&self, from: &Configuration<S>, class: u32, before: &[u32]) -> bool {
         let schedule = self.schedule;
         schedule.shared[class as usize]
@@ -290,17 +290,17 @@ impl<'s> Moves<'s> {
             })
     }
 
-    /// Rule 4: whether the state may be replaced now by this entry.
-    fn may_leave<S>(&self, from: &Configuration<S>, entry: u32, state: u32) -> bool {
-        let leave = match &self.schedule.values {
-            Some(values) if state != from.state => values.leave.get(from.state as usize),
+    /// Returns whether rule 4 allows this entry to overwrite the current value now.
+    fn may_overwrite<S>(&self, from: &Configuration<S>, entry: u32, state: u32) -> bool {
+        let rule = match &self.schedule.values {
+            Some(values) if state != from.state => values.overwrite_rules.get(from.state as usize),
             _ => None,
         };
-        leave.is_none_or(|leave| {
-            let reads_called = leave
+        rule.is_none_or(|rule| {
+            let reads_called = rule
                 .last_read_call
                 .is_none_or(|call| call < self.schedule.deadline_of(from.rank));
-            reads_called && leave.only_by.is_none_or(|only| only == entry)
+            reads_called && rule.only_by.is_none_or(|only| only == entry)
         })
     }
 
@@ -309,7 +309,8 @@ impl<'s> Moves<'s> {
         values.is_some_and(|values| values.effects[class as usize].is_blind())
     }
 
-    /// Lets an entry take effect, and before a write all open unobserved writes; then settles.
+    /// Linearizes an entry, then calls [`settle`](Self::settle). A blind write is preceded by all open unobserved
+    /// writes.
     pub fn take<S: Slots>(
         &mut self,
         to: &mut Configuration<S>,
@@ -342,8 +343,8 @@ impl<'s> Moves<'s> {
         self.settle(to, changed, log);
     }
 
-    /// Lets possible reads take effect and passes the deadlines that are met, until neither is left.
-    /// `changed`: whether reads that were called before this rank may be possible only now.
+    /// Linearizes all possible reads and advances past the deadlines that are met, until neither applies. Set `changed`
+    /// if the state has changed, so that reads called before this rank may have become possible.
     pub fn settle<S: Slots>(
         &mut self,
         to: &mut Configuration<S>,
@@ -352,9 +353,10 @@ impl<'s> Moves<'s> {
     ) {
         let schedule = self.schedule;
         while to.rank < schedule.len() {
-            let reads = match changed {
-                true => schedule.reads_at(to.rank),
-                false => schedule.new_reads_at(to.rank),
+            let reads = if changed {
+                schedule.reads_at(to.rank)
+            } else {
+                schedule.new_reads_at(to.rank)
             };
             for entry in reads {
                 let item = schedule.item(*entry);

@@ -1,19 +1,19 @@
-//! Values that were seen though they had certainly been overwritten.
+//! Detects reads of values that had definitely been overwritten.
 //!
-//! Values that are written again and again tell no search which write a read saw; but whichever it was, it can't
-//! have been one that had ended before another write began that had ended before the read began. So a read of v
-//! contradicts all if every write of v is such a one. This holds for any history and takes two passes, where a search
-//! that meets such a read tries all orders of what was going on before it.
+//! When a value is written repeatedly, a read does not identify its write. It cannot, however, have seen a write that
+//! completed before the start of another write that itself completed before the read began. A read of v is a violation
+//! if that applies to every write of v. This test is sound for any history and takes two passes, whereas the search
+//! would try every interleaving before such a read.
 
 use super::entries::{Effect, Entry, NEVER, Values};
 
-/// An entry that observes a value which had certainly been overwritten, and the one that had overwritten it, if
-/// there are any. Entries are in the order of their calls.
+/// Finds an entry that observes a definitely overwritten value, together with the entry that overwrote it. `entries`
+/// must be in call order.
 pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>> {
     let effect = |entry: &Entry<'_>| values.effects[entry.class as usize];
-    // By entry: the latest called of the writes that had ended since the call before its own.
+    // For each entry: the last-called write among those that completed since the previous entry's call.
     let mut ended = vec![None; entries.len()];
-    // By value: the latest deadline of the installers that were called so far, and the next one to be called.
+    // For each value: the latest deadline of its installers called so far, and the call of its next installer.
     let mut installers = vec![(None, NEVER); values.count as usize];
     let mut next_call = vec![NEVER; entries.len()];
     for (at, entry) in entries.iter().enumerate().rev() {
@@ -35,7 +35,7 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>>
         if let Some(value) = installs {
             let known = &mut installers[value as usize];
             *known = (known.0.max(Some(entry.deadline)), next_call[at as usize]);
-            // Positions of calls are mostly distinct, so the first one after the deadline is near.
+            // Call positions are mostly distinct, which bounds the distance to the first call after the deadline.
             let later = &entries[at as usize..];
             let near = later.len().min((entry.deadline - entry.call) as usize + 1);
             let open = later[..near].partition_point(|other| other.call <= entry.deadline);

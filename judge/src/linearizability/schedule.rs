@@ -1,43 +1,44 @@
-//! Who can take effect when: the entries of one object in the order of their deadlines, as bare numbers.
+//! The entries of one object in deadline order, indexed by when they can take effect.
 //!
-//! This is all that the search reads of an object. The position of an entry in the order of deadlines
-//! is its *rank*. Just before the deadline of rank r, the entries *open* are those called by then that
-//! are of rank r or later: of them the next to take effect is chosen. Each has a *slot* while it is
-//! open, a small number, used again later.
+//! This is the only view of an object that the search uses. An entry's position in deadline order is its *rank*. The
+//! entries that are *open* at rank r are those of rank r or higher that were called before the deadline of rank r. The
+//! next entry to linearize is chosen among them. An open entry occupies a *slot*, a small integer that is reused later.
 
 use super::entries::{Entry, NEVER, Values, position};
 use crate::graph::Rows;
 
-/// Open entries are listed for each rank as long as the lists take no more than so many numbers for
-/// each entry, and at all [`LISTED_MIN`].
+/// The open entries of each rank are stored explicitly if the lists need at most this many elements per entry, or at
+/// most [`LISTED_MIN`] in total.
 const LISTED_PER_ENTRY: usize = 64;
 const LISTED_MIN: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub struct Schedule {
     pub items: Vec<ScheduledEntry>,
-    /// The entries with a deadline, by rank.
+    /// The entries with a deadline, indexed by rank.
     pub order: Vec<u32>,
-    /// By class: whether several entries have it.
+    /// For each class, whether it has more than one entry.
     pub shared: Vec<bool>,
-    /// For models with footprints.
+    /// Set only for models with footprints.
     pub values: Option<Values>,
-    /// The entries without a deadline, by class and call: here the position is the slot.
+    /// The entries without a deadline, sorted by class and call. An entry's index here is its slot.
     pub optional: Vec<u32>,
-    /// The stretches of `optional` that are of one class.
+    /// The range of `optional` that each class occupies.
     pub optional_classes: Vec<OptionalClass>,
-    /// Slots needed, for those with a deadline and those without.
+    /// Number of slots needed for the entries with a deadline.
     pub width: u32,
+    /// Number of slots needed for the optional entries.
     pub optional_width: u32,
-    /// Whether some write waits unobserved.
+    /// Whether any write is unobserved.
     pub has_unobserved: bool,
     open: Open,
-    /// The reads with a deadline, by call; and by rank, how many of them have been called.
+    /// The reads with a deadline, in call order.
     reads: Vec<u32>,
+    /// For each rank, the number of `reads` called before its deadline.
     reads_called: Vec<u32>,
 }
 
-/// What the search needs to know of an entry.
+/// The fields of an entry that the search needs.
 #[derive(Clone, Copy, Debug)]
 pub struct ScheduledEntry {
     pub call: u32,
@@ -55,18 +56,18 @@ pub struct OptionalClass {
     pub end: u32,
 }
 
-/// The open entries of each rank.
+/// The open entries at each rank.
 #[derive(Debug)]
 enum Open {
     Listed {
         mutators: Rows<u32>,
         reads: Rows<u32>,
     },
-    /// So many are open for so long that lists would take too much memory: by rank, one more than the
-    /// last rank of an open entry. Between there are also entries that are not called yet.
+    /// Used when concurrency is so high that lists would take too much memory. For each rank, `ends` is one past the
+    /// highest rank of an open entry. That range also contains entries that have not been called yet.
     Scanned {
         ends: Vec<u32>,
-        /// The ranks of entries that are no reads, by class.
+        /// For each class, the ranks of its entries, excluding reads.
         classes: Rows<u32>,
     },
 }
@@ -80,19 +81,19 @@ impl Default for Open {
     }
 }
 
-/// The entries of a schedule in which very many are open at a time.
-pub struct Crowd<'s> {
+/// A view by class of a schedule in which very many entries are open at once.
+pub struct ClassView<'s> {
     schedule: &'s Schedule,
     ends: &'s [u32],
     classes: &'s Rows<u32>,
 }
 
-impl<'s> Crowd<'s> {
+impl<'s> ClassView<'s> {
     pub fn classes(&self) -> usize {
         self.classes.count()
     }
 
-    /// The entries of a class that may be open at a rank, by deadline.
+    /// Returns the entries of a class that may be open at a rank, in deadline order.
     pub fn at(&self, class: u32, rank: u32) -> impl Iterator<Item = u32> + use<'s> {
         let (schedule, end) = (self.schedule, self.ends[rank as usize]);
         let ranks = self.classes.row(class);
@@ -179,7 +180,7 @@ impl Schedule {
         self.reads = by_call.clone();
         self.reads.retain(|at| items[*at as usize].read);
 
-        // Slots, and how much there would be to list.
+        // Assign slots, and count the total length of the lists of open entries.
         let mut free: Vec<u32> = Vec::new();
         let mut next = by_call.iter().peekable();
         let (mut open, mut listed, mut reads) = (0, 0, 0);
@@ -198,13 +199,14 @@ impl Schedule {
             self.reads_called.push(reads);
             listed += open;
             open -= 1;
-            // The entry itself is open: its call comes before its deadline.
+            // The entry has a slot by now, because its call precedes its deadline.
             free.push(items[*at as usize].slot);
         }
         let lists = listed <= LISTED_MIN.max(LISTED_PER_ENTRY * self.order.len());
-        self.open = match lists {
-            true => self.list(&by_call, listed),
-            false => self.ends(&by_call),
+        self.open = if lists {
+            self.list(&by_call, listed)
+        } else {
+            self.ends(&by_call)
         };
     }
 
@@ -218,7 +220,7 @@ impl Schedule {
 
     fn list(&self, by_call: &[u32], listed: usize) -> Open {
         let ranks = self.ranks();
-        let rows = || Rows::with_capacity(self.order.len(), listed.min(super::RESERVED_MAX));
+        let rows = || Rows::with_capacity(self.order.len(), listed.min(super::MAX_PREALLOCATED));
         let (mut mutators, mut reads) = (rows(), rows());
         let (mut open_mutators, mut open_reads): (Vec<u32>, Vec<u32>) = (Vec::new(), Vec::new());
         let mut next = by_call.iter().peekable();
@@ -226,21 +228,23 @@ impl Schedule {
         for at in &self.order {
             let deadline = self.item(*at).deadline;
             while let Some(new) = next.next_if(|new| self.item(**new).call < deadline) {
-                let open = match self.item(*new).read {
-                    true => &mut open_reads,
-                    false => &mut open_mutators,
+                let open = if self.item(*new).read {
+                    &mut open_reads
+                } else {
+                    &mut open_mutators
                 };
-                let place =
+                let insert_at =
                     open.partition_point(|other| ranks[*other as usize] < ranks[*new as usize]);
-                open.insert(place, *new);
+                open.insert(insert_at, *new);
             }
             mutators.push_row(&open_mutators);
             reads.push_row(&open_reads);
-            let open = match self.item(*at).read {
-                true => &mut open_reads,
-                false => &mut open_mutators,
+            let open = if self.item(*at).read {
+                &mut open_reads
+            } else {
+                &mut open_mutators
             };
-            // The first of its kind, as its deadline is the next.
+            // The entry is first in its list, because it has the next deadline.
             open.remove(0);
         }
         Open::Listed { mutators, reads }
@@ -272,9 +276,9 @@ impl Schedule {
         Open::Scanned { ends, classes }
     }
 
-    /// Goes on as if very many entries were open at a time.
+    /// Switches to the representation for highly concurrent schedules.
     #[cfg(test)]
-    pub fn make_crowd(&mut self) {
+    pub fn force_scanning(&mut self) {
         let mut by_call = self.order.clone();
         by_call.sort_by_key(|at| self.item(*at).call);
         self.open = self.ends(&by_call);
@@ -285,8 +289,8 @@ impl Schedule {
         &self.items[entry as usize]
     }
 
-    /// By deadline, all open entries that are no reads; there may be others among them: see
-    /// [`is_open`](Self::is_open).
+    /// Returns all open entries other than reads, in deadline order. The slice may also contain reads and entries that
+    /// are not yet called; see [`is_open`](Self::is_open).
     #[inline]
     pub fn mutators_at(&self, rank: u32) -> &[u32] {
         match &self.open {
@@ -295,13 +299,13 @@ impl Schedule {
         }
     }
 
-    /// Where the open entries of a rank are many: their classes, none of which has only reads. Then the
-    /// entries of a class are better asked for than looked for among all.
+    /// Returns a view by class if the schedule is highly concurrent, since looking up a class is then faster than
+    /// scanning all open entries. Read-only classes are excluded.
     #[inline]
-    pub fn crowd(&self) -> Option<Crowd<'_>> {
+    pub fn class_view(&self) -> Option<ClassView<'_>> {
         match &self.open {
             Open::Listed { .. } => None,
-            Open::Scanned { ends, classes } => Some(Crowd {
+            Open::Scanned { ends, classes } => Some(ClassView {
                 schedule: self,
                 ends,
                 classes,
@@ -309,7 +313,7 @@ impl Schedule {
         }
     }
 
-    /// As [`mutators_at`](Self::mutators_at), for reads.
+    /// Like [`mutators_at`](Self::mutators_at), but for reads.
     #[inline]
     pub fn reads_at(&self, rank: u32) -> &[u32] {
         match &self.open {
@@ -318,7 +322,7 @@ impl Schedule {
         }
     }
 
-    /// Reads that are called between the deadline before and this one.
+    /// Returns the reads called between the previous deadline and this one.
     #[inline]
     pub fn new_reads_at(&self, rank: u32) -> &[u32] {
         let before = match rank {
@@ -328,7 +332,7 @@ impl Schedule {
         &self.reads[before as usize..self.reads_called[rank as usize] as usize]
     }
 
-    /// Whether an entry that the lists of this rank name is called by then.
+    /// Returns whether an entry listed for this rank has been called by its deadline.
     #[inline]
     pub fn is_open(&self, item: &ScheduledEntry, rank: u32) -> bool {
         item.call < self.deadline_of(rank)
@@ -339,22 +343,22 @@ impl Schedule {
         self.item(self.order[rank as usize]).deadline
     }
 
-    /// Ranks.
+    /// Returns the number of ranks.
     pub fn len(&self) -> u32 {
         position(self.order.len())
     }
 
-    /// Bytes that this holds, about.
+    /// Returns the approximate memory use in bytes.
     pub fn memory(&self) -> usize {
         let open = match &self.open {
             Open::Listed { mutators, reads } => mutators.capacity() + reads.capacity(),
             Open::Scanned { ends, classes } => ends.capacity() + classes.capacity(),
         };
-        let leave = self.values.as_ref().map_or(0, |values| {
-            values.leave.capacity() * size_of::<super::look_ahead::Leave>()
+        let overwrite_rules = self.values.as_ref().map_or(0, |values| {
+            values.overwrite_rules.capacity() * size_of::<super::look_ahead::OverwriteRule>()
         });
         self.items.capacity() * size_of::<ScheduledEntry>()
-            + leave
+            + overwrite_rules
             + (open
                 + self.order.capacity()
                 + self.optional.capacity()

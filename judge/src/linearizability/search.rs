@@ -1,12 +1,14 @@
 //! Searches for a linearization of one object.
 //!
-//! Several ways are taken in turn, each with more configurations than the time before: depth first
-//! ([`depth`]), which is quick to find a linearization; the same as if operations of unknown outcome
-//! could take effect again and again, which is quick to find that there is none; a short part of the
-//! history before the deadline that none got past ([`window`]), which is quicker still if it is
-//! enough; and breadth first ([`breadth`]), which needs the least memory and bears the most operations
-//! of unknown outcome. All take the same [`steps`](super::moves), and any answer but that of a limit is
-//! exact.
+//! Four strategies take turns, with a larger configuration limit in each round:
+//!
+//! - Depth-first search ([`depth`]) finds a linearization quickly.
+//! - Relaxed depth-first search, in which indeterminate operations may take effect repeatedly, refutes quickly.
+//! - Searching a short [`window`] before the deadline that no search got past refutes faster still, if the window
+//!   suffices.
+//! - Breadth-first search ([`breadth`]) needs the least memory and tolerates the most indeterminate operations.
+//!
+//! All strategies use the same [`moves`](super::moves), and every result is exact unless a limit was reached.
 
 use super::entries::{Entries, Entry};
 use super::moves::Moves;
@@ -17,14 +19,14 @@ use super::{breadth, depth, window};
 use crate::model::Model;
 use std::time::Instant;
 
-/// Where a search must stop.
+/// The limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub deadline: Instant,
-    /// Bytes for configurations and states.
+    /// Maximum bytes for configurations and states.
     pub memory: usize,
     pub configurations: u64,
-    /// With so many the same search has failed before.
+    /// The configuration limit at which a previous attempt gave up, or 0.
     pub tried: u64,
 }
 
@@ -37,7 +39,7 @@ pub enum Limit {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// With the entries in an order that shows it.
+    /// Contains a linearization of the entries.
     Linearizable(Vec<u32>),
     NotLinearizable,
     OutOf(Limit),
@@ -47,14 +49,14 @@ pub enum Answer {
 pub struct SearchResult {
     pub answer: Answer,
     pub configurations: u64,
-    /// Deadlines met by the best configuration.
+    /// Number of deadlines met by the furthest configuration.
     pub reached: u32,
-    /// Where no linearization was found: entries close to the reason.
+    /// If no linearization was found, some entries near the cause.
     pub near: Vec<u32>,
 }
 
 impl From<Answer> for SearchResult {
-    /// It took no search.
+    /// Wraps a result that needed no search.
     fn from(answer: Answer) -> Self {
         Self {
             answer,
@@ -65,53 +67,53 @@ impl From<Answer> for SearchResult {
     }
 }
 
-/// How often the clock is read.
-const CLOCK_EVERY: u64 = 128;
+/// Number of configurations between checks of the time and memory limits.
+const CLOCK_INTERVAL: u64 = 128;
 
-/// Configurations for each way at first: enough for an object of `entries` without surprises.
+/// Returns each strategy's initial configuration limit, which is enough for an easy object with this many entries.
 pub fn first_try(entries: usize) -> u64 {
     4 * entries as u64 + 1_000
 }
 
-/// Configurations for which the first try goes on without meeting another deadline.
-const PATIENCE: u64 = 2_000;
+/// Maximum number of configurations that the first attempt visits without reaching a new deadline.
+const MAX_STALLED: u64 = 2_000;
 
-/// How many times as many configurations each way gets at the next try.
-pub const MORE: u64 = 8;
+/// Factor by which the configuration limit grows with each attempt.
+pub const GROWTH_FACTOR: u64 = 8;
 
-/// Counts configurations and looks at the limits.
+/// Counts configurations and enforces the limits.
 #[derive(Debug)]
-pub struct Watch {
+pub struct Limiter {
     limits: Limits,
-    /// Bytes held by others.
-    held: usize,
+    /// Bytes already in use outside the search.
+    base_memory: usize,
     configurations: u64,
     pub reached: u32,
 }
 
-impl Watch {
-    pub fn new(limits: Limits, held: usize) -> Self {
+impl Limiter {
+    pub fn new(limits: Limits, base_memory: usize) -> Self {
         Self {
             limits,
-            held,
+            base_memory,
             configurations: 0,
             reached: 0,
         }
     }
 
-    /// Counts a configuration; the limit that is exceeded now, if one is.
+    /// Counts a configuration, and returns the limit that is now exceeded, if any.
     pub fn exceeded(&mut self, memory: impl Fn() -> usize) -> Option<Limit> {
         self.configurations += 1;
         if self.configurations > self.limits.configurations {
             return Some(Limit::Configurations);
         }
-        if !self.configurations.is_multiple_of(CLOCK_EVERY) {
+        if !self.configurations.is_multiple_of(CLOCK_INTERVAL) {
             return None;
         }
         if Instant::now() > self.limits.deadline {
             return Some(Limit::Time);
         }
-        (self.held + memory() > self.limits.memory).then_some(Limit::Memory)
+        (self.base_memory + memory() > self.limits.memory).then_some(Limit::Memory)
     }
 
     pub fn configurations(&self) -> u64 {
@@ -128,7 +130,7 @@ impl Watch {
     }
 }
 
-/// Searches within limits.
+/// Searches for a linearization within the given limits.
 pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResult {
     let at_once = |answer: Answer| SearchResult {
         near: prepared.contradiction.clone(),
@@ -137,8 +139,8 @@ pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResu
     if let Some(answer) = &prepared.answer {
         return at_once(answer.clone());
     }
-    let held = prepared.memory();
-    if held > limits.memory {
+    let base_memory = prepared.memory();
+    if base_memory > limits.memory {
         return at_once(Answer::OutOf(Limit::Memory));
     }
     let schedule = &prepared.schedule;
@@ -146,14 +148,20 @@ pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResu
     if schedule.values.is_none() {
         states.number(prepared.initial.clone());
     }
-    let in_turn = match schedule.width.max(schedule.optional_width) {
-        0..=64 => in_turn::<Mask<1>>,
-        65..=256 => in_turn::<Mask<4>>,
-        _ => in_turn::<Span>,
+    let run_strategies = match schedule.width.max(schedule.optional_width) {
+        0..=64 => run_strategies::<Mask<1>>,
+        65..=256 => run_strategies::<Mask<4>>,
+        _ => run_strategies::<Span>,
     };
-    let mut found = in_turn(&prepared.entries, schedule, &mut states, limits, held);
+    let mut found = run_strategies(
+        &prepared.entries,
+        schedule,
+        &mut states,
+        limits,
+        base_memory,
+    );
     if !matches!(found.answer, Answer::Linearizable(_)) {
-        // The deadline that none got past.
+        // Report the entry whose deadline no strategy got past.
         found
             .near
             .extend(schedule.order.get(found.reached as usize));
@@ -161,7 +169,7 @@ pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResu
     found
 }
 
-fn window_way((refuted, spent): (Result<bool, Limit>, u64), reached: u32) -> SearchResult {
+fn window_result((refuted, spent): (Result<bool, Limit>, u64), reached: u32) -> SearchResult {
     SearchResult {
         answer: match refuted {
             Ok(true) => Answer::NotLinearizable,
@@ -174,25 +182,25 @@ fn window_way((refuted, spent): (Result<bool, Limit>, u64), reached: u32) -> Sea
     }
 }
 
-fn in_turn<S: Slots>(
+fn run_strategies<S: Slots>(
     entries: &[Entry<'_>],
     schedule: &Schedule,
     states: &mut dyn Transitions,
     limits: Limits,
-    held: usize,
+    base_memory: usize,
 ) -> SearchResult {
-    let mut ways = vec![Way::Depth];
+    let mut strategies = vec![Strategy::Depth];
     if schedule.values.is_some() {
-        // Other states may grow without end when the same operations happen again and again.
+        // For other models, repeating an operation could make the state grow without bound.
         if !schedule.optional.is_empty() {
-            ways.push(Way::Relaxed);
+            strategies.push(Strategy::Relaxed);
         }
-        ways.push(Way::Window);
+        strategies.push(Strategy::Window);
     }
-    ways.push(Way::Breadth);
-    let (first, mut patience) = match limits.tried {
-        0 => (first_try(schedule.len() as usize), PATIENCE),
-        tried => (tried.saturating_mul(MORE), u64::MAX),
+    strategies.push(Strategy::Breadth);
+    let (first, mut max_stalled) = match limits.tried {
+        0 => (first_try(schedule.len() as usize), MAX_STALLED),
+        tried => (tried.saturating_mul(GROWTH_FACTOR), u64::MAX),
     };
     let mut configurations = first.min(limits.configurations);
     let (mut all, mut reached) = (0, 0);
@@ -203,26 +211,27 @@ fn in_turn<S: Slots>(
         };
         let mut timed_out = false;
         let mut answer = None;
-        ways.retain(|way| {
+        strategies.retain(|strategy| {
             if answer.is_some() || timed_out {
                 return true;
             }
-            let found = match way {
-                Way::Window => {
-                    let refuted = window::refutes(entries, schedule, states, reached, now, held);
-                    window_way(refuted, reached)
+            let found = match strategy {
+                Strategy::Window => {
+                    let refuted =
+                        window::refutes(entries, schedule, states, reached, now, base_memory);
+                    window_result(refuted, reached)
                 }
-                _ => way.search::<S>(schedule, states, now, patience, held),
+                _ => strategy.search::<S>(schedule, states, now, max_stalled, base_memory),
             };
             all += found.configurations;
-            // As if unknown operations happened twice, one gets further than one can.
-            if *way != Way::Relaxed {
+            // The relaxed search can get further than is really possible, so ignore its progress.
+            if *strategy != Strategy::Relaxed {
                 reached = reached.max(found.reached);
             }
             match found.answer {
-                // The relaxed way may also have ended without an answer.
+                // Drop the relaxed strategy if it finished inconclusively rather than by reaching the limit.
                 Answer::OutOf(Limit::Configurations) => {
-                    *way != Way::Relaxed || found.configurations > configurations
+                    *strategy != Strategy::Relaxed || found.configurations > configurations
                 }
                 Answer::OutOf(limit) => {
                     timed_out |= limit == Limit::Time;
@@ -236,7 +245,10 @@ fn in_turn<S: Slots>(
         });
         let out_of = if timed_out {
             Some(Limit::Time)
-        } else if ways.iter().all(|way| *way == Way::Window) {
+        } else if strategies
+            .iter()
+            .all(|strategy| *strategy == Strategy::Window)
+        {
             Some(Limit::Memory)
         } else {
             (configurations == limits.configurations).then_some(Limit::Configurations)
@@ -249,46 +261,48 @@ fn in_turn<S: Slots>(
                 near: Vec::new(),
             };
         }
-        patience = u64::MAX;
+        max_stalled = u64::MAX;
         configurations = configurations
-            .saturating_mul(MORE)
+            .saturating_mul(GROWTH_FACTOR)
             .min(limits.configurations);
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Strategy {
     Depth,
-    /// Depth first, as if operations of unknown outcome could take effect any number of times.
+    /// Depth-first search in which indeterminate operations may take effect any number of times.
     Relaxed,
-    /// See [`window`].
+    /// Searches only a [`window`] of the history.
     Window,
     Breadth,
 }
 
-impl Way {
+impl Strategy {
     fn search<S: Slots>(
         self,
         schedule: &Schedule,
         states: &mut dyn Transitions,
         limits: Limits,
-        patience: u64,
-        held: usize,
+        max_stalled: u64,
+        base_memory: usize,
     ) -> SearchResult {
-        let moves = &mut Moves::new(schedule, states, self == Way::Relaxed);
+        let moves = &mut Moves::new(schedule, states, self == Strategy::Relaxed);
         match self {
-            Way::Depth => depth::search::<S>(moves, limits, patience, held),
-            Way::Relaxed => depth::search_relaxed::<S>(moves, limits, held),
-            Way::Breadth | Way::Window => breadth::search::<S>(moves, limits, held),
+            Strategy::Depth => depth::search::<S>(moves, limits, max_stalled, base_memory),
+            Strategy::Relaxed => depth::search_relaxed::<S>(moves, limits, base_memory),
+            Strategy::Breadth | Strategy::Window => {
+                breadth::search::<S>(moves, limits, base_memory)
+            }
         }
     }
 }
 
-/// Searches in one way only; `wide`: as if very many operations were open at once.
+/// Searches with a single strategy. `wide` selects the slot sets that are used under very high concurrency.
 #[cfg(test)]
-pub fn search_one_way<M: Model>(
+pub fn search_with_strategy<M: Model>(
     prepared: &Entries<'_, M>,
-    way: Way,
+    strategy: Strategy,
     wide: bool,
     limits: Limits,
 ) -> SearchResult {
@@ -299,8 +313,9 @@ pub fn search_one_way<M: Model>(
     if prepared.schedule.values.is_none() {
         states.number(prepared.initial.clone());
     }
-    match wide {
-        true => way.search::<Span>(&prepared.schedule, &mut states, limits, u64::MAX, 0),
-        false => way.search::<Mask<1>>(&prepared.schedule, &mut states, limits, u64::MAX, 0),
+    if wide {
+        strategy.search::<Span>(&prepared.schedule, &mut states, limits, u64::MAX, 0)
+    } else {
+        strategy.search::<Mask<1>>(&prepared.schedule, &mut states, limits, u64::MAX, 0)
     }
 }

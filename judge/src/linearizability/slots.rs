@@ -1,30 +1,30 @@
-//! Small sets of slots.
+//! Bitsets of slots, the small integers that identify open entries.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// A set of small numbers.
+/// A set of small integers.
 pub trait Slots: Clone + Debug + Eq + Hash + Send {
     fn empty() -> Self;
     fn contains(&self, slot: u32) -> bool;
     fn insert(&mut self, slot: u32);
     fn remove(&mut self, slot: u32);
     fn is_subset(&self, other: &Self) -> bool;
-    /// Bytes beyond the value itself.
+    /// Returns the heap memory used, in bytes.
     fn heap(&self) -> usize;
 }
 
-/// A set of numbers below `64 * W`.
+/// A fixed-size bitset of integers below `64 * W`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Mask<const W: usize>([u64; W]);
 
-/// A set of any numbers, cheap while its members lie close together: what is concurrent mostly has
-/// slots of one neighbourhood.
+/// An unbounded bitset that is compact when its members are close together, as the slots of concurrent entries usually
+/// are.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Span {
-    /// The number of the first word.
+    /// The index of the first stored word.
     first: u32,
-    /// Neither the first word nor the last is zero, so that equal sets are equal values.
+    /// The first and last words are nonzero, so that equal sets compare equal.
     words: Vec<u64>,
 }
 
@@ -104,9 +104,10 @@ impl Slots for Span {
         }
         let zeros = self.words.iter().take_while(|word| **word == 0).count();
         self.words.drain(..zeros);
-        self.first = match self.words.is_empty() {
-            true => 0,
-            false => self.first + zeros as u32,
+        self.first = if self.words.is_empty() {
+            0
+        } else {
+            self.first + zeros as u32
         };
     }
 

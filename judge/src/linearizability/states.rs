@@ -1,16 +1,16 @@
-//! States as numbers, in the order in which they are found, each stored once.
+//! Interns model states as dense ids, and caches the transitions between them.
 
 use super::entries::Class;
 use crate::model::Model;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
-/// What the entries of a class do to a state. Not asked for objects that hold one value: their states
-/// are the numbers of their values, and [`Effect`](super::entries::Effect) tells all.
+/// The transition function on interned states. It is not used for single-value objects, whose states are value ids and
+/// whose transitions are given by [`Effect`](super::entries::Effect).
 pub trait Transitions {
-    /// The state after an entry of `class`, or `None` if it is not possible in `state`.
+    /// Returns the state after an entry of `class`, or `None` if the entry is not possible in `state`.
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
-    /// Bytes that this holds, about.
+    /// Returns the approximate memory use in bytes.
     fn memory(&self) -> usize;
 }
 
@@ -19,7 +19,7 @@ pub struct States<'c, 'a, M> {
     known: FxHashMap<Arc<M>, u32>,
     states: Vec<Arc<M>>,
     steps: FxHashMap<(u32, u32), Option<u32>>,
-    /// Bytes of the states themselves.
+    /// Memory used by the states themselves, in bytes.
     memory: usize,
 }
 

@@ -1,42 +1,44 @@
-//! Refutes a history by a short part of it.
+//! Refutes a history by searching only a short window of it.
 //!
-//! Where a search does not get past some deadline, the reason mostly lies close before it; but to be
-//! sure, the search would have to try everything that is possible from the beginning up to there. A
-//! *window* leaves the beginning out. It begins at some time, the *cut*, in any state. Take a
-//! linearization of the whole, and of it the part that begins with the first entry called after the
-//! cut. No entry with a deadline before the cut is in it. All that are called after the cut are in it,
-//! and maybe some that were open at the cut. So from the state before, that part linearizes the window:
-//! the entries called after the cut, and as optional ones those that were open at it; what completes
-//! only after the window's end is optional too. If no state lets the window be linearized, there is no
-//! linearization.
+//! When a search cannot get past a deadline, the cause is usually shortly before it, but proving that would mean trying
+//! every interleaving from the start of the history. A *window* omits the start. It begins at some time, the *cut*, in
+//! an arbitrary state.
 //!
-//! A window may begin anywhere, and best does so where little was open: every operation that was may or may not
-//! have taken effect. Where nothing was, the shortest window is enough.
+//! This is sound. Take any linearization of the whole history, and consider its suffix from the first entry called
+//! after the cut. That suffix contains no entry with a deadline before the cut, every entry called after the cut, and
+//! possibly some entries that were open at the cut. Starting from the state before it, the suffix linearizes the
+//! window, which consists of the entries called after the cut and, as optional entries, those open at the cut. Entries
+//! that complete after the end of the window are optional too. So if the window has no linearization from any state,
+//! neither has the history.
 //!
-//! All states that the window does not observe are alike to it, so for objects that hold one value it
-//! is enough to begin in each value that is observed, and in one that is not.
+//! A window may begin anywhere, but works best where few operations are open, since each of those may or may not have
+//! taken effect. Where none is open, the shortest window is enough.
+//!
+//! A window cannot distinguish the states that it does not observe. For single-value objects it is therefore enough to
+//! start from each observed value and from one unobserved value.
 
 use super::breadth::Breadth;
 use super::entries::{Entry, NEVER, Values};
 use super::moves::{Configuration, Moves};
 use super::schedule::Schedule;
-use super::search::{Limit, Limits, Watch};
+use super::search::{Limit, Limiter, Limits};
 use super::slots::{Mask, Slots, Span};
 use super::states::Transitions;
 
-/// Deadlines in the first window at the most, and how many times as many there are in the next.
+/// Maximum number of deadlines in the first window.
 const FIRST: u32 = 8;
-const MORE: u32 = 4;
+/// Factor by which each further window grows.
+const GROWTH_FACTOR: u32 = 4;
 
-/// Whether windows that end with the deadline of rank `stuck` show that there is no linearization.
-/// Tries longer ones until a limit is met; the configurations are counted.
+/// Returns whether a window that ends at the deadline of rank `stuck` refutes the history, and the number of
+/// configurations visited. Tries longer and longer windows until a limit is reached.
 pub fn refutes(
     entries: &[Entry<'_>],
     schedule: &Schedule,
     states: &mut dyn Transitions,
     stuck: u32,
     limits: Limits,
-    held: usize,
+    base_memory: usize,
 ) -> (Result<bool, Limit>, u64) {
     let Some(values) = &schedule.values else {
         return (Ok(false), 0);
@@ -49,7 +51,7 @@ pub fn refutes(
     calls.sort_unstable();
     let mut length = FIRST;
     let mut spent = 0;
-    // A window over everything is a search of its own, and done elsewhere.
+    // A window over the whole history would duplicate the other strategies.
     while length < stuck {
         let first =
             (stuck - length..stuck).min_by_key(|first| open_before(schedule, &calls, *first));
@@ -64,21 +66,21 @@ pub fn refutes(
             configurations: limits.configurations.saturating_sub(spent),
             ..limits
         };
-        let mut watch = Watch::new(limits, held + window.memory());
-        let found = search(&window, states, &mut watch);
-        spent += watch.configurations();
+        let mut limiter = Limiter::new(limits, base_memory + window.memory());
+        let found = search(&window, states, &mut limiter);
+        spent += limiter.configurations();
         match found {
             Ok(true) => {}
             Ok(false) => return (Ok(true), spent),
             Err(limit) => return (Err(limit), spent),
         }
-        length = length.saturating_mul(MORE);
+        length = length.saturating_mul(GROWTH_FACTOR);
     }
     (Ok(false), spent)
 }
 
-/// How many entries are open where a window begins with the deadline of rank `first`; `calls` are those of all
-/// entries with a deadline, sorted.
+/// Returns the number of entries that are open at the start of a window that begins with rank `first`. `calls` holds
+/// the sorted calls of all entries with a deadline.
 fn open_before(schedule: &Schedule, calls: &[u32], first: u32) -> u32 {
     match first {
         0 => 0,
@@ -89,7 +91,7 @@ fn open_before(schedule: &Schedule, calls: &[u32], first: u32) -> u32 {
     }
 }
 
-/// The window that begins after the deadlines of ranks before `first` and ends with that of `last`.
+/// Builds the schedule of the window that covers ranks `first..=last`.
 pub fn cut_out(
     entries: &[Entry<'_>],
     schedule: &Schedule,
@@ -122,16 +124,16 @@ pub fn cut_out(
         count: values.count,
         initial: values.initial,
         effects: values.effects.clone(),
-        leave: Vec::new(),
+        overwrite_rules: Vec::new(),
     };
     Schedule::arrange(&window, schedule.shared.len(), Some(values))
 }
 
-/// Whether there is a linearization of a window from some state.
+/// Returns whether a window has a linearization from some starting state.
 pub fn possible<S: Slots>(
     window: &Schedule,
     states: &mut dyn Transitions,
-    watch: &mut Watch,
+    limiter: &mut Limiter,
 ) -> Result<bool, Limit> {
     let values = window.values.as_ref();
     let observes = |class: u32| values.and_then(|values| values.effects[class as usize].observes);
@@ -140,11 +142,11 @@ pub fn possible<S: Slots>(
         .iter()
         .filter_map(|item| observes(item.class))
         .collect();
-    // None of the values.
+    // Add an id that matches no value, to represent all unobserved states.
     begins.push(values.map_or(0, |values| values.count));
     begins.sort_unstable();
     begins.dedup();
     let roots = begins.into_iter().map(Configuration::first);
     let mut moves = Moves::new(window, states, false);
-    Breadth::<S>::new(&mut moves, roots, false, usize::MAX, watch).advance(window.len())
+    Breadth::<S>::new(&mut moves, roots, false, usize::MAX, limiter).advance(window.len())
 }

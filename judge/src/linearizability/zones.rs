@@ -1,21 +1,20 @@
-//! Contradictions between the times at which unique values must have been held.
+//! Detects conflicts between the intervals during which unique values must have been held (Gibbons and Korach 1997).
 //!
-//! A value with one installer is held during one stretch of time. Take the earliest deadline *f* and
-//! the latest call *s* of the entries that install or observe it. If f comes before s, the value was
-//! held from f to s: its *forward zone*. Else its stretch touches the time from s to f, its *backward
-//! zone*: it can neither end before s nor begin after f. (Gibbons and Korach 1997.) So there is no
-//! linearization
+//! A value with a single installer is held during one contiguous interval. Let *f* be the earliest deadline and *s* the
+//! latest call of the entries that install or observe it. If f is before s, the value was held from f to s, which is
+//! its *forward zone*. Otherwise its interval intersects the time from s to f, its *backward zone*, because it can
+//! neither end before s nor begin after f. There is no linearization
 //!
-//! - if two forward zones overlap: two values at one time; or
-//! - if a backward zone lies within a forward zone: no time is left for that value.
+//! - if two forward zones overlap, since the object would hold two values at once; or
+//! - if a backward zone lies inside a forward zone, since no time is left for its value.
 //!
-//! For reads and writes alone these are the only contradictions there can be; a cas can bring others,
-//! which the search finds. Sorting is all it takes, where the search would have to try every order of
-//! what is concurrent with the contradiction.
+//! With only reads and writes, these are the only possible violations. A CAS can cause others, which the search finds.
+//! This test needs only a sort, whereas the search would try every order of the operations concurrent with the
+//! conflict.
 
 use super::entries::{Entry, NEVER, Values};
 
-/// Positions; the initial value is there since before the first.
+/// The bounds of a zone, as positions in the history. Those of the initial value start out negative.
 #[derive(Clone, Copy, Debug)]
 struct Zone {
     earliest_deadline: i64,
@@ -24,10 +23,10 @@ struct Zone {
     latest: u32,
 }
 
-/// The last entries of two zones that contradict one another, if there are any. `unique` tells of each value
-/// whether it has one installer only (the initial value: none).
+/// Returns the last entries of two conflicting zones, if there are any. `unique` marks the values with a single
+/// installer, and the initial value if it has none.
 pub fn contradiction(entries: &[Entry<'_>], values: &Values, unique: &[bool]) -> Option<Vec<u32>> {
-    // It takes two.
+    // A conflict needs at least two unique values.
     unique.iter().filter(|unique| **unique).nth(1)?;
     let mut zones: Vec<Option<Zone>> = vec![None; unique.len()];
     if unique[values.initial as usize] {
@@ -70,7 +69,7 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values, unique: &[bool]) ->
         return Some(vec![first.latest, second.latest]);
     }
     backward.iter().find_map(|zone| {
-        // Forward zones do not overlap: only the last that begins before it can hold it.
+        // Forward zones do not overlap, so only the last one that starts before this zone can contain it.
         let before = forward.partition_point(|other| other.earliest_deadline < zone.latest_call);
         let around = before.checked_sub(1).map(|last| forward[last])?;
         let within = zone.earliest_deadline < around.latest_call;

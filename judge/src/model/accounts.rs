@@ -1,9 +1,10 @@
-//! A bank as one object.
+//! The model of a bank, with all accounts in one object.
 
 use super::{Model, MultiRegister};
 use crate::{Key, Op, Ret, Value};
 
-/// Registers that hold balances. A transfer takes effect only if its account holds enough; nil counts as 0 in it.
+/// Registers that hold balances. A transfer takes effect only if its source account has sufficient funds. Transfers
+/// treat nil as 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Accounts(pub MultiRegister);
 

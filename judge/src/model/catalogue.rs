@@ -1,4 +1,4 @@
-//! The models by name.
+//! Looks up the built-in models by name.
 
 use super::{
     Accounts, Counter, FencedLock, FifoQueue, KeyValue, Log, Model, MultiRegister, Mutex, Register,
@@ -8,120 +8,120 @@ use crate::history::data::canonical_number;
 use crate::history::elements;
 use crate::{Key, Mop, Op, Value};
 
-/// Does something with a model of whatever type.
+/// A callback that is generic over the type of the model.
 pub trait Visitor {
     type Output;
 
-    /// `initial` is the state of every object at first, `owns` picks its operations.
+    /// Receives the model. `initial` is the initial state of every object, and `owns` selects the model's operations.
     fn visit<M: Model + 'static>(self, initial: M, owns: fn(&Op) -> bool) -> Self::Output;
 }
 
-/// Hands the model of this name to the visitor. `argument` is what follows `=` in `semaphore=3` or
-/// `cas-register=0`. `None`: there is no such model, or not with this argument.
+/// Passes the model with this name to the visitor. `argument` is the text after `=`, as in `semaphore=3` or
+/// `cas-register=0`. Returns `None` if the name is unknown or the argument is invalid.
 pub fn with<V: Visitor>(name: &str, argument: Option<&str>, visitor: V) -> Option<V::Output> {
     if name == "semaphore" {
         let permits = argument.unwrap_or("1").parse().ok();
         let permits = permits.filter(|permits| *permits > 0)?;
-        return Some(visitor.visit(Semaphore::with_permits(permits), of_locks));
+        return Some(visitor.visit(Semaphore::with_permits(permits), is_lock_op));
     }
-    // What the objects hold at first; a plain register is one on which nobody uses cas.
+    // The argument is the initial value. A plain register is a CAS register on which CAS is never used.
     if let ("register" | "cas-register", Some(held)) = (name, argument) {
-        return Some(visitor.visit(Register::holding(value(held)), of_registers));
+        return Some(visitor.visit(Register::holding(value(held)), is_register_op));
     }
     if name == "multi-register" {
-        return Some(visitor.visit(registers(argument)?, of_multi_registers));
+        return Some(visitor.visit(registers(argument)?, is_multi_register_op));
     }
     if name == "linearizable-bank" {
-        return Some(visitor.visit(Accounts(registers(argument)?), of_accounts));
+        return Some(visitor.visit(Accounts(registers(argument)?), is_bank_op));
     }
     if argument.is_some() {
         return None;
     }
     Some(match name {
-        "register" | "cas-register" => visitor.visit(Register::default(), of_registers),
-        "key-value" => visitor.visit(KeyValue::default(), of_key_value),
-        "mutex" => visitor.visit(Mutex::default(), of_locks),
-        "fenced-lock" => visitor.visit(FencedLock::default(), of_locks),
-        "counter" => visitor.visit(Counter::default(), of_counters),
-        "set" => visitor.visit(Set::default(), of_sets),
-        "fifo-queue" => visitor.visit(FifoQueue::default(), of_queues),
-        "stack" => visitor.visit(Stack::default(), of_stacks),
-        "log" => visitor.visit(Log::default(), of_logs),
+        "register" | "cas-register" => visitor.visit(Register::default(), is_register_op),
+        "key-value" => visitor.visit(KeyValue::default(), is_key_value_op),
+        "mutex" => visitor.visit(Mutex::default(), is_lock_op),
+        "fenced-lock" => visitor.visit(FencedLock::default(), is_lock_op),
+        "counter" => visitor.visit(Counter::default(), is_counter_op),
+        "set" => visitor.visit(Set::default(), is_set_op),
+        "fifo-queue" => visitor.visit(FifoQueue::default(), is_queue_op),
+        "stack" => visitor.visit(Stack::default(), is_stack_op),
+        "log" => visitor.visit(Log::default(), is_log_op),
         _ => return None,
     })
 }
 
-fn value(word: &str) -> Value {
-    match word.parse() {
+fn value(text: &str) -> Value {
+    match text.parse() {
         Ok(number) => Value::Int(number),
-        Err(_) if word == "nil" => Value::Nil,
-        Err(_) if matches!(word, "true" | "false") || word.starts_with(['[', '{']) => {
-            Value::from_edn(word)
+        Err(_) if text == "nil" => Value::Nil,
+        Err(_) if matches!(text, "true" | "false") || text.starts_with(['[', '{']) => {
+            Value::from_edn(text)
         }
-        Err(_) => canonical_number(word)
-            .map_or_else(|| Value::from(word), |number| Value::from_edn(&number)),
+        Err(_) => canonical_number(text)
+            .map_or_else(|| Value::from(text), |number| Value::from_edn(&number)),
     }
 }
 
-/// Registers that hold at first what `x:1,y:2` says.
+/// Parses the initial values of registers from text such as `x:1,y:2`.
 fn registers(pairs: Option<&str>) -> Option<MultiRegister> {
     let mut held = std::collections::BTreeMap::new();
     for pair in pairs.into_iter().flat_map(|pairs| pairs.split(',')) {
-        let (key, word) = pair.rsplit_once(':')?;
-        let (key, word) = (key.trim(), word.trim());
+        let (key, text) = pair.rsplit_once(':')?;
+        let (key, text) = (key.trim(), text.trim());
         let before = held.insert(
             key.parse().map_or_else(|_| Key::from(key), Key::Int),
-            value(word),
+            value(text),
         );
-        if key.is_empty() || word.is_empty() || before.is_some() {
+        if key.is_empty() || text.is_empty() || before.is_some() {
             return None;
         }
     }
     Some(MultiRegister::holding(held))
 }
 
-fn of_accounts(op: &Op) -> bool {
-    of_multi_registers(op) || matches!(op, Op::Transfer { .. })
+fn is_bank_op(op: &Op) -> bool {
+    is_multi_register_op(op) || matches!(op, Op::Transfer { .. })
 }
 
-pub(crate) fn of_registers(op: &Op) -> bool {
+pub(crate) fn is_register_op(op: &Op) -> bool {
     matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. })
 }
 
-fn of_key_value(op: &Op) -> bool {
-    of_registers(op) || matches!(op, Op::Delete { .. } | Op::Concat { .. })
+fn is_key_value_op(op: &Op) -> bool {
+    is_register_op(op) || matches!(op, Op::Delete { .. } | Op::Concat { .. })
 }
 
-fn of_multi_registers(op: &Op) -> bool {
+fn is_multi_register_op(op: &Op) -> bool {
     match op {
         Op::Txn { ops } => !ops.iter().any(|step| matches!(step, Mop::Append { .. })),
-        _ => of_registers(op) || matches!(op, Op::Delete { .. } | Op::ReadAll { .. }),
+        _ => is_register_op(op) || matches!(op, Op::Delete { .. } | Op::ReadAll { .. }),
     }
 }
 
-fn of_locks(op: &Op) -> bool {
+fn is_lock_op(op: &Op) -> bool {
     matches!(op, Op::Acquire { .. } | Op::Release { .. })
 }
 
-pub(crate) fn of_counters(op: &Op) -> bool {
+pub(crate) fn is_counter_op(op: &Op) -> bool {
     match op {
         Op::Add { value, .. } => !elements::is_interned(*value),
         _ => matches!(op, Op::Read { .. }),
     }
 }
 
-fn of_sets(op: &Op) -> bool {
+fn is_set_op(op: &Op) -> bool {
     matches!(op, Op::Add { .. } | Op::Remove { .. } | Op::List { .. })
 }
 
-fn of_queues(op: &Op) -> bool {
+fn is_queue_op(op: &Op) -> bool {
     matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. })
 }
 
-fn of_stacks(op: &Op) -> bool {
+fn is_stack_op(op: &Op) -> bool {
     matches!(op, Op::Push { .. } | Op::Pop { .. })
 }
 
-fn of_logs(op: &Op) -> bool {
+fn is_log_op(op: &Op) -> bool {
     matches!(op, Op::Append { .. } | Op::List { .. })
 }

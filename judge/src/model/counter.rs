@@ -1,11 +1,11 @@
-//! A number that is added to.
+//! The model of a counter.
 
 use super::Model;
 use crate::history::Operation;
 use crate::special::{self, Decision};
 use crate::{Op, Ret};
 
-/// A counter that starts at 0; amounts may be negative.
+/// A counter that starts at 0. Added amounts may be negative.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counter {
     sum: i128,
@@ -28,9 +28,10 @@ impl Model for Counter {
     }
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-        match self.sum == 0 {
-            true => special::counter::decide(operations, end),
-            false => None,
+        if self.sum == 0 {
+            special::counter::decide(operations, end)
+        } else {
+            None
         }
     }
 

@@ -1,13 +1,13 @@
-//! A lock whose holders carry growing tokens.
+//! The model of a lock with fencing tokens.
 
 use super::{Model, Mutex};
 use crate::{Op, Ret, Value};
 
-/// A [`Mutex`](super::Mutex) that gives every holder a greater fencing token than those before, so that
-/// what it protects can turn away a holder that does not know yet that it lost the lock.
+/// A [`Mutex`](super::Mutex) that gives each holder a greater fencing token than all earlier holders, so that the
+/// protected resource can reject a client that has lost the lock without knowing it.
 ///
-/// Tokens are whole numbers and may leave gaps. An acquire that gave no token takes part as a lock
-/// without one. One of unknown outcome has a token that nobody saw: the least that it could have been.
+/// Tokens are integers and may have gaps. An acquire that returned no token is treated as a plain acquire. An
+/// indeterminate acquire is assumed to have received the smallest possible token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FencedLock {
     lock: Mutex,
@@ -25,7 +25,7 @@ impl Model for FencedLock {
             (Op::Acquire { .. }, Some(ret)) if !Self::understands(op, ret) => self.token,
             (Op::Acquire { .. }, None) => match self.token {
                 Some(token) => Some(token.checked_add(1)?),
-                // Without a first token there is no least one.
+                // Before the first known token there is no lower bound.
                 None => None,
             },
             (Op::Acquire { .. }, Some(Ret::Done | Ret::Value(Value::Nil)))
@@ -36,7 +36,8 @@ impl Model for FencedLock {
         Some(Self { lock, token })
     }
 
-    /// A string is a wrong token. Collections, keywords and the like may be a status, or hold a token under an unknown name.
+    /// A string counts as an invalid token. Collections, keywords and similar values are not understood, since they may
+    /// be a status or contain a token under an unknown name.
     fn understands(_op: &Op, ret: &Ret) -> bool {
         match ret {
             Ret::Value(token @ Value::Text(text)) => {

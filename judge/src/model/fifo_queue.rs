@@ -1,4 +1,4 @@
-//! First in, first out.
+//! The model of a first-in, first-out queue.
 
 use super::Model;
 use crate::history::Operation;
@@ -6,7 +6,7 @@ use crate::special::{self, Decision};
 use crate::{Op, Ret, Value};
 use std::collections::VecDeque;
 
-/// A queue that is empty at first. A dequeue that gives nil found it empty.
+/// A queue that is initially empty. A dequeue returns nil if the queue is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FifoQueue {
     values: VecDeque<Value>,
@@ -35,9 +35,10 @@ impl Model for FifoQueue {
     }
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-        match self.values.is_empty() {
-            true => special::fifo_queue::decide(operations, end),
-            false => None,
+        if self.values.is_empty() {
+            special::fifo_queue::decide(operations, end)
+        } else {
+            None
         }
     }
 

@@ -1,20 +1,19 @@
-//! A register that can be deleted and lengthened.
+//! The model of one key of a key-value store: a register with delete and append.
 
 use super::{Alike, Footprint, Model, Register};
 use crate::history::Operation;
-use crate::special::{Decision, NEVER, pieces, texts};
+use crate::special::{Decision, NEVER, fragments, texts};
 use crate::{Op, Ret, Value};
 
-/// One key of a store: get (`read`), put (`write`), `delete`, `cas` and append (`concat`). It holds
-/// nothing at first; what holds nothing counts as empty text when something is appended. Nothing can be
-/// appended to a number.
+/// One key of a store, with get (`read`), put (`write`), `delete`, `cas` and append (`concat`). The key is initially
+/// nil, and appending treats nil as the empty string. Appending to a number is not possible.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyValue {
     held: Register,
 }
 
 impl KeyValue {
-    /// A key that holds `value` at first.
+    /// Creates a key with the initial value `value`.
     pub fn holding(value: Value) -> Self {
         Self {
             held: Register::holding(value),
@@ -56,13 +55,13 @@ impl Model for KeyValue {
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
         (*self == Self::default())
-            .then(|| pieces::prove(operations, end))?
+            .then(|| fragments::prove(operations, end))?
             .map(Decision::from)
     }
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
         let proof = (*self == Self::default())
-            .then(|| pieces::prove(operations, NEVER))
+            .then(|| fragments::prove(operations, NEVER))
             .flatten();
         proof.and_then(Result::err).unwrap_or_default()
     }

@@ -1,11 +1,11 @@
-//! A list that is appended to.
+//! The model of an append-only list.
 
 use super::Model;
 use crate::history::Operation;
 use crate::special::{self, Decision};
 use crate::{Op, Ret};
 
-/// A list that is empty at first; a read sees all of it, oldest first.
+/// A list that is initially empty. A read returns all entries, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Log {
     entries: Vec<i64>,
@@ -30,9 +30,10 @@ impl Model for Log {
     }
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-        match self.entries.is_empty() {
-            true => special::log::decide(operations, end),
-            false => None,
+        if self.entries.is_empty() {
+            special::log::decide(operations, end)
+        } else {
+            None
         }
     }
 

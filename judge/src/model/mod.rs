@@ -1,9 +1,9 @@
-//! What an object is when one client at a time uses it: the measure for what many may see.
+//! Sequential specifications of data types, against which concurrent histories are checked.
 //!
-//! A [`Model`] is a value that knows which operations are possible and what they lead to. Each model has
-//! its own file; [`with`] finds them by name, for everything that judges by a model.
+//! A [`Model`] is a state that defines which operations are possible and which states they lead to. Each built-in model
+//! has its own file, and [`with`] looks them up by name.
 //!
-//! A model of your own takes one function:
+//! A custom model needs only one method:
 //!
 //! ```
 //! use shakedown_judge::linearizability::Linearizable;
@@ -55,7 +55,7 @@ mod stack;
 
 pub use accounts::Accounts;
 pub use catalogue::{Visitor, with};
-pub(crate) use catalogue::{of_counters, of_registers};
+pub(crate) use catalogue::{is_counter_op, is_register_op};
 pub use counter::Counter;
 pub use fenced_lock::FencedLock;
 pub use fifo_queue::FifoQueue;
@@ -76,21 +76,21 @@ use crate::{Key, Op, Ret, Value};
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// A sequential object. Its value is its state.
+/// The sequential specification of an object. A value of this type is one state of the object.
 pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
-    /// Whether what an operation gives names those that it depends on, as [`Op`] describes them: a read depends on the write of
-    /// its value, a dequeue on the enqueue. A few operations can then refute a history. Otherwise each depends on all changes
-    /// before it.
+    /// Whether an operation's result identifies the operations that it depends on, as described by [`Op`]: a read
+    /// depends on the write of its value, and a dequeue on the enqueue. A small subset of the operations can then
+    /// refute a history. Otherwise each operation is assumed to depend on all earlier updates.
     const TRACEABLE: bool = false;
 
-    /// The state after `op` gave `ret`, or `None` when it can't do so in this state. Without a `ret` the
-    /// outcome is unknown: the state after `op` took effect, or `None` when it can't take effect here.
+    /// Returns the state after `op` returned `ret`, or `None` if that is impossible in this state. If `ret` is `None`,
+    /// the operation is indeterminate: the result is the state after it takes effect, or `None` if it cannot.
     ///
-    /// Must agree with [`Op::is_read_only`]: such an operation leaves the state as it is.
+    /// Operations for which [`Op::is_read_only`] is true must leave the state unchanged.
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self>;
 
-    /// Does the same as [`step`](Self::step) without copying the state. Returns `false`, and leaves the state as it
-    /// was, if the operation is impossible. Worth overriding where the state can be large.
+    /// Like [`step`](Self::step), but without copying the state. If the operation is impossible, returns `false` and
+    /// leaves the state unchanged. Override this if the state can be large.
     fn step_in_place(&mut self, op: &Op, ret: Option<&Ret>) -> bool {
         self.step(op, ret).map(|next| *self = next).is_some()
     }
@@ -101,41 +101,40 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
         true
     }
 
-    /// The independent object that an operation concerns. Objects are judged one by one, which is exact
-    /// (linearizability is local: Herlihy and Wing 1990, theorem 1). `None`: all is one object.
+    /// Returns the key of the independent object that an operation accesses, or `None` if there is only one object.
+    /// Checking objects separately is exact, because linearizability is local (Herlihy and Wing 1990, theorem 1).
     fn partition(op: &Op) -> Option<Key> {
         op.key().cloned()
     }
 
-    /// For models whose state is one value that operations compare and replace: what `op` does to it.
-    /// Knowing this for every operation lets the search look ahead. Must say the same as
-    /// [`step`](Self::step).
+    /// Returns the values that `op` observes and installs, for models whose state is a single value. If every operation
+    /// has a footprint, the search can look ahead. The result must agree with [`step`](Self::step).
     fn footprint(_op: &Op, _ret: Option<&Ret>) -> Option<Footprint> {
         None
     }
 
-    /// The footprints of all operations on one object that holds `self` at first, where together they
-    /// tell more than each by itself. They may say less than [`step`](Self::step), as long as whether there
-    /// is a linearization stays the same.
+    /// Returns the footprints of all operations on one object with initial state `self`. Override this if the
+    /// operations together reveal more than each does alone. The footprints may be less precise than
+    /// [`step`](Self::step), provided that linearizability is unaffected.
     fn footprints(&self, operations: &[Alike<'_>]) -> Option<Vec<Footprint>> {
         let each = operations.iter();
         each.map(|alike| Self::footprint(alike.op, alike.ret))
             .collect()
     }
 
-    /// The value that the state is, for models with footprints.
+    /// Returns the state as a single value, for models with footprints.
     fn value(&self) -> Option<Value> {
         None
     }
 
-    /// Whether the operations on one object, which holds `self` at first, have a linearization: where
-    /// that can be told without a search (see [`special`](crate::special)). Only what happened before
-    /// position `end` of the history counts. `None`: search.
+    /// Decides linearizability of one object with initial state `self` without a search, if that is possible (see
+    /// [`special`](crate::special)). Only events before position `end` of the history count. `None` falls back to the
+    /// search.
     fn decide(&self, _operations: &[Operation<'_>], _end: u32) -> Option<Decision> {
         None
     }
 
-    /// Looks for a linearization by a heuristic that knows the model. `None` proves nothing.
+    /// Searches for a linearization with a model-specific heuristic. `None` proves nothing.
     #[doc(hidden)]
     fn find_order(
         &self,
@@ -145,19 +144,19 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
         None
     }
 
-    /// A few operations that contradict one another, by their places, where [`decide`](Self::decide) found no
-    /// linearization: for who looks for the reason.
+    /// Returns the indices of a few conflicting operations, for explaining a history that [`decide`](Self::decide)
+    /// refuted.
     fn contradiction(&self, _operations: &[Operation<'_>]) -> Vec<usize> {
         Vec::new()
     }
 
-    /// Bytes that the state takes, about: what a search may spend depends on it. To be said by models
-    /// whose state grows with the history.
+    /// Returns the approximate size of the state in bytes, which the search uses to enforce its memory limit. Override
+    /// this if the state grows with the history.
     fn memory(&self) -> usize {
         size_of::<Self>()
     }
 
-    /// The state in words, for explanations: `2`, `held by 3`, `[1 2 3]`.
+    /// Formats the state for explanations, such as `2`, `held by 3` or `[1 2 3]`.
     fn describe(&self) -> String {
         match self.value() {
             Some(value) => value.to_string(),
@@ -166,11 +165,11 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     }
 }
 
-/// What an operation does to an object that holds one value.
+/// The effect of an operation on an object whose state is a single value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footprint {
-    /// Possible only while the object holds this; `None`: always.
+    /// The value that the object must hold for the operation to be possible. `None` means any value.
     pub observes: Option<Value>,
-    /// The object holds this afterwards; `None`: what it held before.
+    /// The value that the object holds afterwards. `None` means that it is unchanged.
     pub installs: Option<Value>,
 }

@@ -1,4 +1,4 @@
-//! Registers that are used together.
+//! The model of several registers that are accessed atomically.
 
 use super::Model;
 use crate::guided::{self, Effort};
@@ -6,17 +6,19 @@ use crate::history::Operation;
 use crate::special::{NEVER, spans};
 use crate::{Key, Mop, Op, Ret, Seen, Value};
 
-/// Many registers as one object: transactions of reads and writes, reads of several, and all that one
-/// register can do. All hold nil at first. A linearizable multi-register is a strictly serializable
-/// store; what `list-append` and `rw-register` judge fast is judged here by the definition.
+/// Many registers as one object, with read-write transactions, multi-key reads and all single-register operations.
+/// Every register is initially nil.
+///
+/// A linearizable multi-register is a strictly serializable store. This model checks that property directly from its
+/// definition, whereas `list-append` and `rw-register` check it faster through dependency graphs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MultiRegister {
-    /// Sorted by key; what holds nil is left out.
+    /// The non-nil values, sorted by key.
     held: Vec<(Key, Value)>,
 }
 
 impl MultiRegister {
-    /// Registers that hold these values at first.
+    /// Creates registers with the given initial values.
     pub fn holding(values: impl IntoIterator<Item = (Key, Value)>) -> Self {
         let mut registers = Self::default();
         for (key, value) in values {
@@ -35,8 +37,8 @@ impl MultiRegister {
 
     pub(super) fn set(&mut self, key: &Key, value: Value) {
         let key = &*key.unscoped();
-        let place = self.held.binary_search_by(|(other, _)| other.cmp(key));
-        match (place, value) {
+        let found = self.held.binary_search_by(|(other, _)| other.cmp(key));
+        match (found, value) {
             (Ok(at), Value::Nil) => {
                 self.held.remove(at);
             }
@@ -46,7 +48,7 @@ impl MultiRegister {
         }
     }
 
-    /// Applies an operation. A transaction that is impossible may have been applied in part.
+    /// Applies an operation. An impossible transaction may be left partially applied.
     fn apply(&mut self, op: &Op, ret: Option<&Ret>) -> Option<()> {
         match (op, ret) {
             (Op::Read { .. } | Op::ReadAll { .. }, None) => {}

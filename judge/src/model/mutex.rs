@@ -1,10 +1,10 @@
-//! A lock that one owner holds at a time.
+//! The model of a mutual exclusion lock.
 
 use super::{Footprint, Model};
 use crate::{Op, Ret, Value};
 
-/// A lock. It is not reentrant: whoever holds it can't acquire it again. Only who holds it can release
-/// it; where clients are not told apart they are all one owner, nil.
+/// A non-reentrant lock that only its holder can release. If a history does not identify owners, all clients share the
+/// owner nil.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Mutex {
     holder: Option<Value>,
@@ -52,7 +52,7 @@ impl Model for Mutex {
     }
 }
 
-/// The lock as a value: nil is free, so an owner called nil needs another name, which no owner has.
+/// Encodes a held lock as a value. Nil means free, so the owner nil gets an encoding that no other owner can have.
 fn held(owner: &Value) -> Value {
     match owner {
         Value::Nil => Value::Text("held".into()),

@@ -1,16 +1,16 @@
-//! A register.
+//! The model of a register.
 
 use super::{Footprint, Model};
 use crate::{Op, Ret, Value};
 
-/// A single value with read, write and cas. Without cas it is the plain register.
+/// A single value with read, write and compare-and-set. It also serves as the plain read-write register.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Register {
     value: Value,
 }
 
 impl Register {
-    /// A register that holds `value` at first.
+    /// Creates a register with the initial value `value`.
     pub fn holding(value: Value) -> Self {
         Self { value }
     }

@@ -1,14 +1,14 @@
-//! A number of permits.
+//! The model of a counting semaphore.
 
 use super::Model;
 use crate::{Op, Ret, Value};
 
-/// A counting semaphore. An owner may have several permits, and gives back only its own; where clients
-/// are not told apart they are all one owner, nil.
+/// A counting semaphore. An owner may hold several permits, and can release only its own. If a history does not
+/// identify owners, all clients share the owner nil.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Semaphore {
     permits: usize,
-    /// Sorted, one entry for each permit that is out.
+    /// The owner of each permit in use, sorted.
     holders: Vec<Value>,
 }
 

@@ -1,12 +1,12 @@
-//! A set of numbers.
+//! The model of a set of integers.
 
 use super::Model;
 use crate::history::Operation;
 use crate::special::{self, Decision};
 use crate::{Op, Ret};
 
-/// A set that is empty at first. To add what is there, or remove what is not, succeeds and changes
-/// nothing. A read may list the elements in any order, but each only once.
+/// A set that is initially empty. Adding a present element or removing an absent one succeeds and changes nothing. A
+/// read may list the elements in any order, but without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Set {
     /// Sorted.
@@ -46,9 +46,10 @@ impl Model for Set {
     }
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-        match self.elements.is_empty() {
-            true => special::set::decide(operations, end),
-            false => None,
+        if self.elements.is_empty() {
+            special::set::decide(operations, end)
+        } else {
+            None
         }
     }
 

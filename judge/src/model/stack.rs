@@ -1,4 +1,4 @@
-//! Last in, first out.
+//! The model of a last-in, first-out stack.
 
 use super::Model;
 use crate::guided::{self, Effort};
@@ -6,7 +6,7 @@ use crate::history::Operation;
 use crate::special::{NEVER, spans};
 use crate::{Op, Ret, Value};
 
-/// A stack that is empty at first. A pop that gives nil found it empty.
+/// A stack that is initially empty. A pop returns nil if the stack is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Stack {
     values: Vec<Value>,

@@ -1,8 +1,8 @@
-//! Reads of several values at once that have no order: each sees less of one value than another does.
+//! Detects multi-key reads that cannot be ordered, because each saw an older value of some key than another did.
 //!
-//! If values only grow, a read that saw less of a value came before one that saw more, and one that ended
-//! came before one that began later. All of these together must leave an order; a circle of them is the
-//! violation. (Reads of one value each need none of this: two of them show whatever is wrong.)
+//! If values only increase, a read that saw a smaller value precedes one that saw a larger value. A read also precedes
+//! every read that began after it completed. A cycle among these constraints is a violation. Single-key reads do not
+//! need this test, since any violation among them is visible in a pair of reads.
 
 use crate::findings::registers::observed;
 use crate::findings::{Case, Moment, Precedence, moments, who};
@@ -11,90 +11,97 @@ use crate::meter::{Exhausted, Meter};
 use crate::{Key, Value};
 use std::collections::BTreeMap;
 
-/// A successful read: the operation by its place, and what it saw.
-struct Sight<'a> {
+/// A successful read: the index of the operation, and the values that it saw.
+struct Observation<'a> {
     at: usize,
     seen: Vec<(&'a Key, &'a Value)>,
 }
 
-/// Reads that come before one another in a circle.
-pub(super) fn circle<'a>(
+/// Finds a cycle of reads that must each precede the next.
+pub(super) fn find_cycle<'a>(
     operations: &'a [Operation<'a>],
     meter: &mut Meter,
 ) -> Result<Option<Case>, Exhausted> {
-    let sight = |(at, operation)| {
+    let observation = |(at, operation)| {
         let seen = observed(operation);
-        (!seen.is_empty()).then_some(Sight { at, seen })
+        (!seen.is_empty()).then_some(Observation { at, seen })
     };
-    let sights: Vec<Sight<'_>> = operations.iter().enumerate().filter_map(sight).collect();
-    if sights.iter().all(|sight| sight.seen.len() < 2) {
+    let observations: Vec<Observation<'_>> = operations
+        .iter()
+        .enumerate()
+        .filter_map(observation)
+        .collect();
+    if observations
+        .iter()
+        .all(|observation| observation.seen.len() < 2)
+    {
         return Ok(None);
     }
     let mut order = Precedence::default();
-    for _ in &sights {
+    for _ in &observations {
         order.node();
     }
-    by_value(&sights, &mut order, meter)?;
-    by_time(operations, &sights, &mut order);
-    let circle = order.circle(meter)?;
-    Ok(circle.map(|circle| {
-        // The others are junctions.
-        let reads: Vec<&Sight<'_>> = circle
+    by_value(&observations, &mut order, meter)?;
+    by_time(operations, &observations, &mut order);
+    let cycle = order.circle(meter)?;
+    Ok(cycle.map(|cycle| {
+        // The remaining nodes are auxiliary and represent no read.
+        let reads: Vec<&Observation<'_>> = cycle
             .iter()
-            .filter_map(|node| sights.get(*node as usize))
+            .filter_map(|node| observations.get(*node as usize))
             .collect();
-        told(operations, &reads)
+        describe_cycle(operations, &reads)
     }))
 }
 
-/// Of every value: those who saw less of it come first.
+/// Orders the reads of each key by the value that they saw.
 fn by_value(
-    sights: &[Sight<'_>],
+    observations: &[Observation<'_>],
     order: &mut Precedence,
     meter: &mut Meter,
 ) -> Result<(), Exhausted> {
-    let mut of_keys: BTreeMap<&Key, Vec<(&Value, u32)>> = BTreeMap::new();
-    for (number, sight) in (0..).zip(sights) {
-        meter.work(1 + sight.seen.len())?;
-        for (key, value) in &sight.seen {
-            of_keys.entry(key).or_default().push((value, number));
+    let mut by_key: BTreeMap<&Key, Vec<(&Value, u32)>> = BTreeMap::new();
+    for (number, observation) in (0..).zip(observations) {
+        meter.work(1 + observation.seen.len())?;
+        for (key, value) in &observation.seen {
+            by_key.entry(key).or_default().push((value, number));
         }
     }
-    for mut reads in of_keys.into_values() {
+    for mut reads in by_key.into_values() {
         reads.sort_unstable_by(|a, b| a.0.cmp_numeric(b.0).then(a.1.cmp(&b.1)));
-        // Behind all who saw less.
-        let mut behind: Option<u32> = None;
+        // An auxiliary node that follows all reads of smaller values.
+        let mut previous: Option<u32> = None;
         for same in reads.chunk_by(|a, b| a.0 == b.0) {
             meter.work(same.len())?;
             let next = order.node();
-            for (_, sight) in same {
-                if let Some(behind) = behind {
-                    order.before(behind, *sight);
+            for (_, observation) in same {
+                if let Some(previous) = previous {
+                    order.before(previous, *observation);
                 }
-                order.before(*sight, next);
+                order.before(*observation, next);
             }
-            if let Some(behind) = behind {
-                order.before(behind, next);
+            if let Some(previous) = previous {
+                order.before(previous, next);
             }
-            behind = Some(next);
+            previous = Some(next);
         }
     }
     Ok(())
 }
 
-/// Whoever ended comes before whoever begins later.
-fn by_time(operations: &[Operation<'_>], sights: &[Sight<'_>], order: &mut Precedence) {
+/// Orders the reads by real time.
+fn by_time(operations: &[Operation<'_>], observations: &[Observation<'_>], order: &mut Precedence) {
     let number = |at: usize| {
-        let found = sights.binary_search_by_key(&at, |sight| sight.at);
+        let found = observations.binary_search_by_key(&at, |observation| observation.at);
         found.ok().map(|number| number as u32)
     };
     let mut ended: Option<u32> = None;
-    let mut somebody_began = false;
+    let mut any_invoked = false;
     for moment in moments(operations) {
         match moment {
             Moment::Done(at) => {
                 let Some(read) = number(at) else { continue };
-                let now = match ended.filter(|_| !somebody_began) {
+                let now = match ended.filter(|_| !any_invoked) {
                     Some(now) => now,
                     None => {
                         let now = order.node();
@@ -105,20 +112,20 @@ fn by_time(operations: &[Operation<'_>], sights: &[Sight<'_>], order: &mut Prece
                     }
                 };
                 order.before(read, now);
-                (ended, somebody_began) = (Some(now), false);
+                (ended, any_invoked) = (Some(now), false);
             }
             Moment::Invoked(at) => {
                 if let (Some(read), Some(ended)) = (number(at), ended) {
                     order.before(ended, read);
-                    somebody_began = true;
+                    any_invoked = true;
                 }
             }
         }
     }
 }
 
-fn told<'a>(operations: &'a [Operation<'a>], reads: &[&Sight<'a>]) -> Case {
-    let operation = |read: &Sight<'_>| &operations[read.at];
+fn describe_cycle<'a>(operations: &'a [Operation<'a>], reads: &[&Observation<'a>]) -> Case {
+    let operation = |read: &Observation<'_>| &operations[read.at];
     let mut reasons = Vec::new();
     for (at, first) in reads.iter().enumerate() {
         let second = reads[(at + 1) % reads.len()];
@@ -126,7 +133,7 @@ fn told<'a>(operations: &'a [Operation<'a>], reads: &[&Sight<'a>]) -> Case {
             let more = second
                 .seen
                 .iter()
-                .find(|(of, more)| of == key && more.cmp_numeric(less).is_gt())?;
+                .find(|(other_key, more)| other_key == key && more.cmp_numeric(less).is_gt())?;
             Some((key, less, more.1))
         });
         let (one, other) = (who(operation(first)), who(operation(second)));
@@ -134,11 +141,11 @@ fn told<'a>(operations: &'a [Operation<'a>], reads: &[&Sight<'a>]) -> Case {
             Some((key, less, more)) => {
                 format!("{one} read {less} in key {key} and {other} read {more}")
             }
-            None => format!("{one} ended before {other} began"),
+            None => format!("{one} completed before {other} began"),
         });
     }
     let text = format!(
-        "in no order of these reads do all values only grow: {}",
+        "no order of these reads makes all values monotonic: {}",
         reasons.join("; ")
     );
     Case::new(text, reads.iter().map(|read| operation(read)))

@@ -1,10 +1,9 @@
-//! Values that may only grow: a read that begins after another has ended must not give less.
+//! Checks that values never decrease: a read that begins after another has completed must not return a smaller value.
 //!
-//! For counters, log positions, timestamps of an oracle and the like. Nil stands for a value that nobody
-//! has set yet and is less than every number. In the default, real-time order counts: over all
-//! processes; and where reads show several values at once, there must be one order of the reads in which
-//! all values only grow. With [`per_process`](Monotonic::per_process) each process is only compared with
-//! itself (the session guarantee "monotonic reads").
+//! This applies to counters, log positions, timestamp oracles and similar values. Nil represents an unset value and is
+//! smaller than every number. By default, reads are compared in real-time order across all processes, and multi-key
+//! reads must have a single order in which all values are monotonic. With [`per_process`](Monotonic::per_process), only
+//! reads of the same process are compared, which is the session guarantee "monotonic reads".
 
 mod crossed;
 
@@ -15,13 +14,13 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, ProcessId, Ret, Value};
 use std::collections::HashMap;
 
-/// Judges what was read from registers, alone or several at once, in O(n log n).
+/// Checks that single-key and multi-key register reads are monotonic, in O(n log n) time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Monotonic {
     per_process: bool,
 }
 
-/// The greatest value that has been read, and by which operation.
+/// The greatest value read so far, and the index of the operation that read it.
 type Peak<'a> = (&'a Value, usize);
 
 impl Monotonic {
@@ -29,7 +28,7 @@ impl Monotonic {
         Self::default()
     }
 
-    /// Compares each process with itself only.
+    /// Compares only reads of the same process.
     pub fn per_process(self) -> Self {
         Self { per_process: true }
     }
@@ -40,7 +39,7 @@ impl Checker for Monotonic {
         "monotonic"
     }
 
-    /// What changes the values does not matter, only what is read.
+    /// Only reads are examined. Operations that update the values are accepted and ignored.
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
         is_fully_observed(op, ret) || matches!(op, Op::Add { .. })
     }
@@ -52,12 +51,12 @@ impl Checker for Monotonic {
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
             let mut findings = Findings::of(&[
-                ("went_back", "reads went back"),
-                ("crossed", "circles of reads have no order"),
-                ("not_a_number", "reads gave no number"),
+                ("went_back", "reads returned a decreased value"),
+                ("crossed", "cycles of reads cannot be ordered"),
+                ("not_a_number", "reads returned a non-numeric value"),
             ]);
             let mut peaks: HashMap<(&Key, Option<ProcessId>), Peak<'_>> = HashMap::new();
-            // The peaks of what an open read asks for, as they were when it was invoked.
+            // For each pending read, the peaks of its keys at the time of its invocation.
             let mut before: HashMap<usize, Vec<Option<Peak<'_>>>> = HashMap::new();
             let mut reads = 0u64;
             for moment in moments(operations) {
@@ -100,7 +99,7 @@ impl Checker for Monotonic {
             }
             if findings.is_empty()
                 && !self.per_process
-                && let Some(case) = crossed::circle(operations, meter)?
+                && let Some(case) = crossed::find_cycle(operations, meter)?
             {
                 findings.add("crossed", || case);
             }
@@ -113,7 +112,7 @@ impl Checker for Monotonic {
     }
 }
 
-/// How far a value fell. To nil is the deepest fall.
+/// Returns how far a value decreased. A decrease to nil counts as the largest possible.
 fn distance(peak: &Value, value: &Value) -> u128 {
     match (peak.as_integer(), value.as_integer()) {
         (Some(peak), Some(value)) => peak.abs_diff(value),

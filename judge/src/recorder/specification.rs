@@ -240,7 +240,7 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
                 ..next
             };
             let with_probe = [&operations[..count], &[probe]].concat();
-            let (mut places, are_all) = checker(model).places(&with_probe, &probe, 2, limits);
+            let (mut places, are_all) = checker(model).placements(&with_probe, &probe, 2, limits);
             Some((count, places.pop().filter(|_| are_all)?.state))
         })
 }

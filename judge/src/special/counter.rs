@@ -1,21 +1,21 @@
-//! Counters that always grow by the same amount.
+//! Decides linearizability of a counter whose additions all have the same amount.
 //!
-//! Premise: all additions that may have taken effect add the same amount, which is not 0, and all of
-//! them together stay within 64 bits. Where they add different amounts, reads that are out of all bounds are
-//! still found; the rest is for the search.
+//! Precondition: all additions that may have taken effect add the same nonzero amount, and their sum fits in 64 bits.
+//! If the amounts differ, reads outside the possible bounds are still detected, and everything else is left to the
+//! search.
 //!
-//! Then a read tells how many additions went before it, and which ones does not matter. Let L(k) be the
-//! latest call of a read of fewer than k, and U(k) the earliest deadline of a read of k or more. The k-th
-//! addition must come after L(k), as that read did not count it, and before U(k). This is also enough:
-//! reads of k fit between the k-th addition and the next. L and U do not fall as k grows, so any moments
-//! for the additions, sorted, serve as long as the number of those up to each moment t is at least the
-//! number of k with U(k) up to t, and at most the number of k with L(k) up to t.
+//! Under the precondition, a read determines how many additions preceded it, and it does not matter which ones. Let
+//! L(k) be the latest call of a read that counted fewer than k, and U(k) the earliest deadline of a read that counted k
+//! or more. The k-th addition must come after L(k), since that read did not count it, and before U(k). This is also
+//! sufficient, because the reads of k then fit between the k-th addition and the next. L and U are non-decreasing in k,
+//! so any linearization points for the additions will do, provided that the number of them up to each time t is at
+//! least the number of k with U(k) ≤ t and at most the number of k with L(k) ≤ t.
 //!
-//! Such moments are found as in scheduling: wait as long as possible, until a deadline of an addition or
-//! some U(k) comes; then let those with the earliest deadlines go. Waiting never hurts the upper bound,
-//! which grows with time. Of two additions that could go at a moment, the one with the earlier deadline
-//! can always go first: if another order works, so does the one with the two exchanged. Additions of
-//! unknown outcome have no deadline, so they go only when a read needs them.
+//! Such points are found by earliest-deadline-first scheduling: wait until the deadline of an addition or some U(k) is
+//! reached, then linearize the additions with the earliest deadlines. Waiting never violates the upper bound, which
+//! grows with time. If two additions are available, the one with the earlier deadline can always go first, since
+//! swapping them in a valid order keeps it valid. Indeterminate additions have no deadline, so they are used only when
+//! a read needs them.
 
 use super::{Decision, Proof, Span, spans};
 use crate::history::Operation;
@@ -23,18 +23,18 @@ use crate::{Op, Ret, Value};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Decides where the premise holds, for a counter that starts at 0.
+/// Decides linearizability of a counter that starts at 0, or returns `None` if the precondition does not hold.
 pub fn decide(operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-    judge(operations, end).map(Decision::from)
+    solve(operations, end).map(Decision::from)
 }
 
-/// A few operations that contradict one another, if the premise holds and there is no linearization.
+/// Returns a few conflicting operations, if the precondition holds and there is no linearization.
 pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
-    let outcome = judge(operations, super::NEVER);
+    let outcome = solve(operations, super::NEVER);
     outcome.and_then(Result::err).unwrap_or_default()
 }
 
-fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
+fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let (mut amount, mut alike) = (None, true);
     let mut additions: Vec<Span<'_>> = Vec::new();
     let mut reads: Vec<(i64, Span<'_>)> = Vec::new();
@@ -70,19 +70,19 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     }
     counted.sort_by_key(|(count, span)| (*count, span.call));
     Some(match schedule(&additions, &counted) {
-        Err(moment) => Err(outside().unwrap_or_else(|| reads_at(moment, &counted))),
+        Err(instant) => Err(outside().unwrap_or_else(|| reads_at(instant, &counted))),
         Ok(order) => Ok(interleave(&order, &counted)),
     })
 }
 
-/// A read that is less than what was certainly added before it, or more than what may have been added by its
-/// end: whatever the amounts, there is no linearization then.
+/// Finds a read below the sum that was definitely added before its call, or above the sum that may have been added by
+/// its return. Such a read is a violation whatever the amounts are.
 fn out_of_bounds(additions: &[Span<'_>], reads: &[(i64, Span<'_>)]) -> Option<usize> {
     let amount = |span: &Span<'_>| match span.op {
         Op::Add { value, .. } => i128::from(*value),
         _ => 0,
     };
-    // The sums of all amounts, and of those below and above zero, up to each time.
+    // Prefix sums of the negative and of the positive amounts, by time.
     let sums = |time: fn(&Span<'_>) -> u32| {
         let mut additions: Vec<(u32, i128)> = additions
             .iter()
@@ -105,26 +105,26 @@ fn out_of_bounds(additions: &[Span<'_>], reads: &[(i64, Span<'_>)]) -> Option<us
         let [certainly_below, certainly_above] = before(&ended, read.call);
         let [below, above] = before(&begun, read.deadline);
         let sum = i128::from(*sum);
-        // All that was certainly there, and of the rest what serves.
+        // Each bound is the completed additions plus the concurrent ones that move the sum in that direction.
         sum < certainly_above + below || sum > certainly_below + above
     };
     reads.iter().find(outside).map(|(_, read)| read.at)
 }
 
-/// The reads that ask for too much or too little at a moment: that end there, or began last before it.
-fn reads_at(moment: u32, reads: &[(usize, Span<'_>)]) -> Vec<usize> {
+/// Returns the reads that conflict at an instant: those that complete there, and the last one called before it.
+fn reads_at(instant: u32, reads: &[(usize, Span<'_>)]) -> Vec<usize> {
     let spans = || reads.iter().map(|(_, span)| span);
-    let ends = spans().filter(|read| read.deadline - 1 == moment);
-    let began = spans().filter(|read| read.call <= moment);
+    let ends = spans().filter(|read| read.deadline - 1 == instant);
+    let began = spans().filter(|read| read.call <= instant);
     let began = began.max_by_key(|read| read.call);
     ends.chain(began).map(|read| read.at).collect()
 }
 
-/// The additions in an order that fits, by position, or the moment at which none does; `reads` are sorted by
-/// what they counted.
+/// Returns a valid order of the additions, or the instant at which scheduling fails. `reads` must be sorted by count.
 fn schedule(additions: &[Span<'_>], reads: &[(usize, Span<'_>)]) -> Result<Vec<usize>, u32> {
     let counted_max = reads.last().map_or(0, |(count, _)| *count);
-    // By k - 1, for k up to one more than was counted. Moments are named by the position before them.
+    // L and U, indexed by k - 1, for k up to one more than the largest count. An instant is identified by the position
+    // before it.
     let mut earliest = vec![0; counted_max + 1];
     let mut latest = vec![u32::MAX; counted_max + 1];
     for (count, read) in reads {
@@ -140,28 +140,28 @@ fn schedule(additions: &[Span<'_>], reads: &[(usize, Span<'_>)]) -> Result<Vec<u
         latest[k] = latest[k].min(latest[k + 1]);
     }
     let deadlines = additions.iter().filter(|addition| !addition.is_optional());
-    let mut moments: Vec<u32> = deadlines.map(|addition| addition.deadline - 1).collect();
-    moments.extend(&latest[..counted_max]);
-    moments.sort_unstable();
-    moments.dedup();
+    let mut instants: Vec<u32> = deadlines.map(|addition| addition.deadline - 1).collect();
+    instants.extend(&latest[..counted_max]);
+    instants.sort_unstable();
+    instants.dedup();
     let mut by_call: Vec<&Span<'_>> = additions.iter().collect();
     by_call.sort_unstable_by_key(|addition| addition.call);
     let mut to_come = by_call.into_iter().peekable();
     let mut waiting = BinaryHeap::new();
     let mut order: Vec<usize> = Vec::with_capacity(additions.len());
-    for moment in moments {
-        while let Some(addition) = to_come.next_if(|addition| addition.call <= moment) {
+    for instant in instants {
+        while let Some(addition) = to_come.next_if(|addition| addition.call <= instant) {
             waiting.push(Reverse((addition.deadline, addition.at)));
         }
         loop {
-            let due = waiting.peek().is_some_and(|first| first.0.0 - 1 == moment);
-            let needed = order.len() < counted_max && latest[order.len()] <= moment;
+            let due = waiting.peek().is_some_and(|first| first.0.0 - 1 == instant);
+            let needed = order.len() < counted_max && latest[order.len()] <= instant;
             if !due && !needed {
                 break;
             }
-            let Reverse((_, at)) = waiting.pop().ok_or(moment)?;
-            if earliest[order.len().min(counted_max)] > moment {
-                return Err(moment);
+            let Reverse((_, at)) = waiting.pop().ok_or(instant)?;
+            if earliest[order.len().min(counted_max)] > instant {
+                return Err(instant);
             }
             order.push(at);
         }
@@ -169,7 +169,7 @@ fn schedule(additions: &[Span<'_>], reads: &[(usize, Span<'_>)]) -> Result<Vec<u
     Ok(order)
 }
 
-/// Each read behind as many additions as it counted.
+/// Merges the reads into the order of the additions, each after the number of additions that it counted.
 fn interleave(additions: &[usize], reads: &[(usize, Span<'_>)]) -> Vec<usize> {
     let mut order = Vec::with_capacity(additions.len() + reads.len());
     let mut reads = reads.iter().peekable();

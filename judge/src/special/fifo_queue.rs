@@ -1,47 +1,45 @@
-//! Queues in which every value is put once.
+//! Decides linearizability of a FIFO queue in which every value is enqueued only once.
 //!
-//! Premise: no value is enqueued by two operations that may have taken effect, and none is nil.
+//! Precondition: no value is enqueued by two operations that may have taken effect, and no value is nil.
 //!
-//! An enqueue of unknown outcome whose value never came out is left out too: nothing depends on it.
-//! Each other value x has an enqueue and, if it came out, a dequeue. The enqueue of x comes before its
-//! dequeue, so it inherits that one's deadline, and the dequeue inherits the call of the enqueue. For a
-//! value that stayed in, think of a dequeue after everything.
+//! An indeterminate enqueue whose value was never dequeued is omitted, since nothing depends on it. Every other value x
+//! has an enqueue and possibly a dequeue. The enqueue precedes the dequeue, so the enqueue inherits the dequeue's
+//! deadline, and the dequeue inherits the enqueue's call. A value that stays in the queue is treated as being dequeued
+//! after everything else.
 //!
-//! The order of the enqueues is that of the dequeues: an order of values. Say x < y if the enqueue of x
-//! has its deadline before the call of that of y, or if the same holds of their dequeues. Each of the two
-//! is an interval order, and a linearization needs an order of values that extends both.
+//! The enqueues and the dequeues have the same order, which is an order of the values. Define x < y if the deadline of
+//! x's enqueue is before the call of y's enqueue, or if the same holds for their dequeues. Each of these two relations
+//! is an interval order, and a linearization needs an order of the values that extends both.
 //!
-//! *If there is such an order, there is a linearization* (of a history where nobody found the queue
-//! empty). Let every enqueue take effect at the latest call of an enqueue up to it in that order, and
-//! every dequeue likewise, but not before its enqueue. None of these moments comes too late: if the
-//! enqueue of y had its deadline before the call of that of an earlier x, y < x would hold; for dequeues
-//! alike; and a dequeue of y with its deadline before the call of the enqueue of an earlier x would have
-//! given that deadline to the enqueue of y.
+//! *If such an order exists, so does a linearization*, provided that no dequeue found the queue empty. Linearize each
+//! enqueue at the latest call among the enqueues up to it in that order, and each dequeue likewise, but not before its
+//! enqueue. None of these points is too late. If y's enqueue had its deadline before the call of the enqueue of an
+//! earlier x, then y < x would hold, and the same goes for dequeues. If y's dequeue had its deadline before that call,
+//! y's enqueue would have inherited the deadline.
 //!
-//! *Such an order is found by taking first, again and again, a value that none of the rest precedes.* Of
-//! the values whose enqueue nothing precedes, take the one with the earliest call of its dequeue: if
-//! anything precedes this, then something precedes each of the others.
+//! *Such an order is found by repeatedly taking a value that no remaining value precedes.* Among the values whose
+//! enqueue has no predecessor, take the one whose dequeue was called first. If anything precedes this value, then
+//! something precedes each of the others too.
 //!
-//! *Where the queue was found empty*: x was certainly in the queue from the deadline of its enqueue to
-//! the call of its dequeue, and the queue was empty at no such moment. So the operation needs a moment
-//! outside all of these stretches, a *cut*. With one, all values whose dequeue was called by then can go
-//! entirely before it, the others entirely after: none of the others was enqueued by necessity before
-//! it. Nothing that goes before the cut is preceded by something that goes after: if x < y by their
-//! enqueues and y goes before, then the deadline of the enqueue of x lies before the cut, and as x was
-//! not in the queue at the cut, its dequeue was called; by their dequeues, likewise. So the values
-//! between two cuts can be ordered by themselves.
+//! *Dequeues that found the queue empty.* A value x is definitely in the queue from the deadline of its enqueue to the
+//! call of its dequeue. An empty dequeue therefore needs an instant outside all these intervals, called a *cut*. Given
+//! a cut, all values whose dequeue was called by then can go entirely before it. The others can go entirely after it,
+//! since none of them had to be enqueued earlier. No value before the cut is preceded by one after it: if x < y by
+//! their enqueues and y goes before the cut, then x's enqueue has its deadline before the cut, and since x is not in
+//! the queue at the cut, its dequeue has been called. The argument for dequeues is similar. The values between two cuts
+//! can therefore be ordered independently.
 //!
-//! *Dequeues of unknown outcome* may have taken values that nobody saw come out. Whoever orders the values
-//! as above gets stuck only if some y has to be dequeued before the dequeue of every candidate is called,
-//! and y is no candidate, so the enqueue of some x has its deadline before the call of that of y. The
-//! candidate with the earliest such deadline then has to come before y, so it must have been taken
-//! unseen, by an operation called before the deadline of y: nothing else will do. Any of these serves, as
-//! what was called by now was called by any later moment too. Where nobody found the queue empty, this
-//! is exact. Else it depends on the cuts what must have been taken by when; two choices of cuts are
-//! tried, and if neither leads to an order, nor the rest of the operations exclude one, there is no answer.
+//! *Indeterminate dequeues* may have removed values that no successful dequeue returned. The greedy procedure above
+//! gets stuck only if some y must be dequeued before the dequeue of every candidate is called. That y is not a
+//! candidate, so the enqueue of some x has its deadline before the call of y's enqueue. The candidate with the earliest
+//! such deadline must precede y, so it can only have been removed by an indeterminate dequeue called before y's
+//! deadline. Any such dequeue will do, because one that is available now is also available later. This is exact if no
+//! dequeue found the queue empty. Otherwise the cuts determine what must have been removed by when, and several choices
+//! of cuts are tried. If none yields an order and the other operations alone do not rule one out, the history is left
+//! undecided.
 //!
-//! The conditions are those of Henzinger, Sezgin and Vafeiadis (CONCUR 2013), found in O(n log n) as by
-//! Lee and Mathur (OOPSLA 2025) and Abdulla et al. (PLDI 2025); the argument here is for this form.
+//! The conditions are those of Henzinger, Sezgin and Vafeiadis (CONCUR 2013), checked in O(n log n) time as in Lee and
+//! Mathur (OOPSLA 2025) and Abdulla et al. (PLDI 2025). The argument above is specific to this formulation.
 
 use super::{Decision, NEVER, Proof, Span, spans};
 use crate::history::Operation;
@@ -49,69 +47,70 @@ use crate::{Op, Ret, Value};
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
-/// A value's way through the queue.
-struct Passage<'a> {
+/// The enqueue of a value, and its dequeue if there is one.
+struct Lifetime<'a> {
     enqueue: Span<'a>,
     dequeue: Option<Span<'a>>,
 }
 
-/// The times of a passage as the other operation of the value bounds them.
+/// The calls and deadlines of a value's enqueue and dequeue, each tightened by the other operation.
 struct Bounds {
     enqueue_call: u32,
     enqueue_deadline: u32,
-    /// [`NEVER`] if nobody saw the value come out.
+    /// [`NEVER`] if no successful dequeue returned the value.
     dequeue_call: u32,
     dequeue_deadline: u32,
 }
 
-/// Which moment to choose where an operation may have found the queue empty at several.
+/// Selects the cut for an empty dequeue when several instants are possible.
 #[derive(Clone, Copy)]
 enum Choice {
-    /// The first when no value was certainly inside.
+    /// The first instant at which no value was definitely in the queue.
     Empty,
-    /// The first and last when only values were inside that nobody saw come out.
+    /// The first instant at which the queue held only values that no successful dequeue returned.
     First,
+    /// The last such instant.
     Last,
 }
 
-/// A moment when the queue was empty, named by the position before it, and the operation that saw it.
+/// An instant at which the queue was empty, identified by the position before it, and the dequeue that observed this.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Cut {
-    moment: u32,
+    instant: u32,
     at: usize,
 }
 
 struct Queue<'a> {
-    passages: Vec<Passage<'a>>,
+    lifetimes: Vec<Lifetime<'a>>,
     bounds: Vec<Bounds>,
     found_empty: Vec<Span<'a>>,
-    /// Dequeues of unknown outcome, by call.
+    /// The indeterminate dequeues, in call order.
     unseen: Vec<Span<'a>>,
 }
 
-/// Decides where the premise holds.
+/// Decides linearizability, or returns `None` if the precondition does not hold or the result is inconclusive.
 pub fn decide(operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-    judge(operations, end).map(Decision::from)
+    solve(operations, end).map(Decision::from)
 }
 
-/// A few operations that contradict one another, if the premise holds and there is no linearization.
+/// Returns a few conflicting operations, if the precondition holds and there is no linearization.
 pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
-    let outcome = judge(operations, super::NEVER);
+    let outcome = solve(operations, super::NEVER);
     outcome.and_then(Result::err).unwrap_or_default()
 }
 
-fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
-    let mut passages: Vec<Passage<'_>> = Vec::new();
+fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
+    let mut lifetimes: Vec<Lifetime<'_>> = Vec::new();
     let mut numbers: HashMap<&Value, usize> = HashMap::new();
     let mut dequeues: Vec<(&Value, Span<'_>)> = Vec::new();
     let mut unseen: Vec<Span<'_>> = Vec::new();
     for span in spans(operations, end) {
         match (span.op, span.ret) {
             (Op::Enqueue { value, .. }, None | Some(Ret::Done)) => {
-                if *value == Value::Nil || numbers.insert(value, passages.len()).is_some() {
+                if *value == Value::Nil || numbers.insert(value, lifetimes.len()).is_some() {
                     return None;
                 }
-                passages.push(Passage {
+                lifetimes.push(Lifetime {
                     enqueue: span,
                     dequeue: None,
                 });
@@ -127,23 +126,23 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
             found_empty.push(span);
             continue;
         }
-        // Nobody enqueued it, or it came out twice.
+        // The value must have been enqueued, and must not be dequeued twice.
         let Some(number) = numbers.get(seen) else {
             return Some(Err(vec![span.at]));
         };
-        if let Some(other) = passages[*number].dequeue.replace(span) {
+        if let Some(other) = lifetimes[*number].dequeue.replace(span) {
             return Some(Err(vec![other.at, span.at]));
         }
     }
-    passages.retain(|passage| passage.dequeue.is_some() || !passage.enqueue.is_optional());
-    let bounds: Result<Vec<Bounds>, Vec<usize>> = passages.iter().map(Passage::bounds).collect();
+    lifetimes.retain(|lifetime| lifetime.dequeue.is_some() || !lifetime.enqueue.is_optional());
+    let bounds: Result<Vec<Bounds>, Vec<usize>> = lifetimes.iter().map(Lifetime::bounds).collect();
     let bounds = match bounds {
         Ok(bounds) => bounds,
         Err(early) => return Some(Err(early)),
     };
     unseen.sort_unstable_by_key(|span| span.call);
     let queue = Queue {
-        passages,
+        lifetimes,
         bounds,
         found_empty,
         unseen,
@@ -151,8 +150,8 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     queue.decide()
 }
 
-impl Passage<'_> {
-    /// The operations, if the value came out before it was put in.
+impl Lifetime<'_> {
+    /// Computes the bounds. Fails with both operations if the dequeue completed before the enqueue was called.
     fn bounds(&self) -> Result<Bounds, Vec<usize>> {
         let enqueue = &self.enqueue;
         let Some(dequeue) = &self.dequeue else {
@@ -177,9 +176,10 @@ impl Passage<'_> {
 
 impl Queue<'_> {
     fn decide(&self) -> Option<Proof> {
-        let choices: &[Choice] = match self.unseen.is_empty() || self.found_empty.is_empty() {
-            true => &[Choice::Empty],
-            false => &[Choice::Empty, Choice::First, Choice::Last],
+        let choices: &[Choice] = if self.unseen.is_empty() || self.found_empty.is_empty() {
+            &[Choice::Empty]
+        } else {
+            &[Choice::Empty, Choice::First, Choice::Last]
         };
         let mut contradiction = Vec::new();
         for choice in choices {
@@ -188,19 +188,19 @@ impl Queue<'_> {
                 Err(found) => contradiction = found,
             }
         }
-        // What is wrong without those that found it empty stays wrong with them.
+        // A violation that exists without the empty dequeues also exists with them.
         let exact = choices.len() == 1 || self.arrange(&[]).is_err();
         exact.then_some(Err(contradiction))
     }
 
-    /// For every operation that found the queue empty a moment when it can have been, in their order.
+    /// Chooses a cut for every empty dequeue, and returns the cuts in time order.
     fn cuts(&self, choice: Choice) -> Result<Vec<Cut>, Vec<usize>> {
-        // From the first moment in the queue to the first moment when it may be out again.
+        // The intervals during which each value is definitely in the queue.
         let inside = self
             .bounds
             .iter()
-            .filter(|passage| matches!(choice, Choice::Empty) || passage.dequeue_call != NEVER)
-            .map(|passage| (passage.enqueue_deadline, passage.dequeue_call))
+            .filter(|lifetime| matches!(choice, Choice::Empty) || lifetime.dequeue_call != NEVER)
+            .map(|lifetime| (lifetime.enqueue_deadline, lifetime.dequeue_call))
             .filter(|(from, to)| from < to);
         let mut inside: Vec<(u32, u32)> = inside.collect();
         inside.sort_unstable();
@@ -219,24 +219,24 @@ impl Queue<'_> {
             }
         };
         let last = |empty: &Span<'_>| {
-            let moment = empty.deadline - 1;
-            let before = filled.partition_point(|(from, _)| *from <= moment);
+            let instant = empty.deadline - 1;
+            let before = filled.partition_point(|(from, _)| *from <= instant);
             match before.checked_sub(1).map(|at| filled[at]) {
-                Some((from, to)) if moment < to => from.checked_sub(1),
-                _ => Some(moment),
+                Some((from, to)) if instant < to => from.checked_sub(1),
+                _ => Some(instant),
             }
         };
         let mut cuts = Vec::with_capacity(self.found_empty.len());
         for empty in &self.found_empty {
-            let moment = match choice {
+            let instant = match choice {
                 Choice::Empty | Choice::First => first(empty),
                 Choice::Last => last(empty).unwrap_or(NEVER),
             };
-            if moment < empty.call || moment >= empty.deadline {
+            if instant < empty.call || instant >= empty.deadline {
                 return Err(self.not_empty(empty));
             }
             cuts.push(Cut {
-                moment,
+                instant,
                 at: empty.at,
             });
         }
@@ -244,63 +244,64 @@ impl Queue<'_> {
         Ok(cuts)
     }
 
-    /// An operation that found the queue empty, and those of a few values of which one was inside at each of its moments.
+    /// Returns an empty dequeue together with the operations on a few values that kept the queue non-empty throughout
+    /// it.
     fn not_empty(&self, empty: &Span<'_>) -> Vec<usize> {
-        let mut inside: Vec<(&Bounds, &Passage<'_>)> =
-            self.bounds.iter().zip(&self.passages).collect();
+        let mut inside: Vec<(&Bounds, &Lifetime<'_>)> =
+            self.bounds.iter().zip(&self.lifetimes).collect();
         inside.sort_unstable_by_key(|(bounds, _)| bounds.enqueue_deadline);
         let mut inside = inside.into_iter().peekable();
         let mut named = vec![empty.at];
-        let mut moment = empty.call;
-        // Of the values that were inside by the moment, the one that stayed longest.
-        let mut longest: Option<(&Bounds, &Passage<'_>)> = None;
-        while moment < empty.deadline {
-            while let Some(one) = inside.next_if(|(bounds, _)| bounds.enqueue_deadline <= moment) {
+        let mut instant = empty.call;
+        // Among the values enqueued by this instant, pick the one that stayed longest.
+        let mut longest: Option<(&Bounds, &Lifetime<'_>)> = None;
+        while instant < empty.deadline {
+            while let Some(one) = inside.next_if(|(bounds, _)| bounds.enqueue_deadline <= instant) {
                 if longest.is_none_or(|(longest, _)| longest.dequeue_call < one.0.dequeue_call) {
                     longest = Some(one);
                 }
             }
-            let Some((bounds, passage)) = longest.filter(|(one, _)| one.dequeue_call > moment)
+            let Some((bounds, lifetime)) = longest.filter(|(one, _)| one.dequeue_call > instant)
             else {
                 break;
             };
-            moment = bounds.dequeue_call;
-            named.push(passage.enqueue.at);
-            // What came out only afterwards matters if it alone says that the value was inside.
+            instant = bounds.dequeue_call;
+            named.push(lifetime.enqueue.at);
+            // A later dequeue matters only if it is the sole evidence that the value was in the queue.
             let matters =
-                moment < empty.deadline || bounds.enqueue_deadline < passage.enqueue.deadline;
-            named.extend(passage.dequeue.filter(|_| matters).map(|span| span.at));
+                instant < empty.deadline || bounds.enqueue_deadline < lifetime.enqueue.deadline;
+            named.extend(lifetime.dequeue.filter(|_| matters).map(|span| span.at));
         }
         named
     }
 
-    /// A linearization, by position.
+    /// Builds a linearization for the given cuts, as indices into the operations.
     fn arrange(&self, cuts: &[Cut]) -> Result<Vec<usize>, Vec<usize>> {
-        // By segment: before the first cut, between cuts, after the last.
+        // Group the values into segments: before the first cut, between cuts, and after the last.
         let mut segments: Vec<Vec<usize>> = vec![Vec::new(); cuts.len() + 1];
-        for (at, passage) in self.bounds.iter().enumerate() {
-            let inside_from = match passage.dequeue_call {
-                NEVER => passage.enqueue_deadline,
+        for (at, lifetime) in self.bounds.iter().enumerate() {
+            let inside_from = match lifetime.dequeue_call {
+                NEVER => lifetime.enqueue_deadline,
                 call => call,
             };
-            segments[cuts.partition_point(|cut| cut.moment < inside_from)].push(at);
+            segments[cuts.partition_point(|cut| cut.instant < inside_from)].push(at);
         }
         let mut linearization = Vec::new();
         let mut taken = vec![false; self.bounds.len()];
         let mut unseen = self.unseen.iter();
         for (number, segment) in segments.iter().enumerate() {
             let cut = cuts.get(number);
-            let end = cut.map_or(NEVER, |cut| cut.moment);
-            // Moment, place in the order of values, whether it is the dequeue; then the operation.
+            let end = cut.map_or(NEVER, |cut| cut.instant);
+            // Each effect is (instant, position in the value order, whether it is the dequeue, operation).
             let mut effects: Vec<(u32, usize, bool, usize)> = Vec::new();
             let (mut enqueued, mut dequeued) = (0, 0);
             let order = self.order(segment, end, &mut taken, &mut unseen)?;
-            for (place, (at, taker)) in order.into_iter().enumerate() {
+            for (rank, (at, taker)) in order.into_iter().enumerate() {
                 enqueued = self.bounds[at].enqueue_call.max(enqueued);
-                effects.push((enqueued, place, false, self.passages[at].enqueue.at));
-                if let Some(dequeue) = self.passages[at].dequeue.or(taker) {
+                effects.push((enqueued, rank, false, self.lifetimes[at].enqueue.at));
+                if let Some(dequeue) = self.lifetimes[at].dequeue.or(taker) {
                     dequeued = dequeue.call.max(dequeued).max(enqueued);
-                    effects.push((dequeued, place, true, dequeue.at));
+                    effects.push((dequeued, rank, true, dequeue.at));
                 }
             }
             effects.sort_unstable();
@@ -310,8 +311,8 @@ impl Queue<'_> {
         Ok(linearization)
     }
 
-    /// The values of a segment in an order that extends both precedences, with who took them where nobody
-    /// saw it; marks them as taken. Before the end of a segment, the queue is empty again.
+    /// Orders the values of a segment so that both interval orders are respected, and marks them as taken. Each value
+    /// comes with the indeterminate dequeue that removed it, if any. The queue must be empty again by `end`.
     fn order<'s>(
         &self,
         segment: &[usize],
@@ -325,15 +326,15 @@ impl Queue<'_> {
             sorted.sort_unstable_by_key(|at| key(&bounds[*at]));
             sorted.into_iter().peekable()
         };
-        let mut by_enqueue_call = sorted(|passage| passage.enqueue_call);
-        let mut by_enqueue_deadline = sorted(|passage| passage.enqueue_deadline);
-        let mut by_dequeue_deadline = sorted(|passage| passage.dequeue_deadline);
+        let mut by_enqueue_call = sorted(|lifetime| lifetime.enqueue_call);
+        let mut by_enqueue_deadline = sorted(|lifetime| lifetime.enqueue_deadline);
+        let mut by_dequeue_deadline = sorted(|lifetime| lifetime.dequeue_deadline);
         let mut candidates = BinaryHeap::new();
         let mut order = Vec::with_capacity(segment.len());
         while order.len() < segment.len() {
             while by_enqueue_deadline.next_if(|at| taken[*at]).is_some() {}
             while by_dequeue_deadline.next_if(|at| taken[*at]).is_some() {}
-            // There is one, as there are values that are not taken.
+            // These iterators are not empty, since some values have not been taken yet.
             let earliest = *by_enqueue_deadline.peek().ok_or_else(Vec::new)?;
             let first_out = *by_dequeue_deadline.peek().ok_or_else(Vec::new)?;
             let enqueue_deadline = bounds[earliest].enqueue_deadline;
@@ -353,10 +354,11 @@ impl Queue<'_> {
                 order.push((at, None));
                 continue;
             }
-            // Someone must have taken the first one that had to be there.
+            // An indeterminate dequeue must have removed the value with the earliest enqueue deadline.
             let contradiction = || {
-                let passages = [earliest, first_out].map(|at| &self.passages[at]);
-                let operations = passages.map(|passage| [Some(passage.enqueue), passage.dequeue]);
+                let lifetimes = [earliest, first_out].map(|at| &self.lifetimes[at]);
+                let operations =
+                    lifetimes.map(|lifetime| [Some(lifetime.enqueue), lifetime.dequeue]);
                 let operations = operations.into_iter().flatten().flatten();
                 operations.map(|span| span.at).collect::<Vec<usize>>()
             };
@@ -378,14 +380,14 @@ mod tests {
     use crate::{Event, History, Phase, ProcessId};
 
     #[test]
-    fn a_queue_that_was_never_empty_is_shown_by_the_values_that_were_inside_in_turn() {
+    fn a_false_empty_dequeue_is_explained_by_the_values_in_the_queue() {
         let enqueue = |n: i64| Op::Enqueue {
             key: 1.into(),
             value: n.into(),
         };
         let dequeue = || Op::Dequeue { key: 1.into() };
         let got = |value: Value| Phase::Ok(Ret::Value(value));
-        // The last value has nothing to do with it.
+        // The last value is irrelevant to the violation.
         let steps = [
             (0, enqueue(1), Phase::Invoke),
             (0, enqueue(1), Phase::Ok(Ret::Done)),

@@ -1,31 +1,31 @@
-//! Lists that are appended to, and read as a whole.
+//! Decides linearizability of an append-only list that is always read in full.
 //!
-//! Premise: no number is appended by two operations that may have taken effect.
+//! Precondition: no number is appended by two operations that may have taken effect.
 //!
-//! A list only grows at its end, so every read must be a beginning of the longest one. That one names
-//! the order of the appends it shows; a read of k numbers comes between the k-th append and the next.
-//! An append that no read shows comes after all reads, in any order with others like it, if it
-//! succeeded; if its outcome is unknown it is left out, as nothing depends on it. So all is in place, and
-//! real time allows it or not. (That reads of whole lists name the order of the appends is what makes
-//! list-append histories easy: Kingsbury and Alvaro 2020, section 3.)
+//! A list grows only at its end, so every read must be a prefix of the longest read. The longest read gives the order
+//! of the appends that it contains, and a read of k numbers lies between the k-th append and the next. A successful
+//! append that no read contains follows all reads, in any order with others like it. An indeterminate one is omitted,
+//! since nothing depends on it. The order is thus fixed, and only needs to be compared with real time. (Full reads
+//! reveal the order of the appends, which is what makes list-append histories easy to check: Kingsbury and Alvaro 2020,
+//! section 3.)
 
 use super::{Decision, Proof, Span, blocks, spans};
 use crate::history::Operation;
 use crate::{Op, Ret};
 use rustc_hash::FxHashMap;
 
-/// Decides where the premise holds.
+/// Decides linearizability, or returns `None` if the precondition does not hold.
 pub fn decide(operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-    judge(operations, end).map(Decision::from)
+    solve(operations, end).map(Decision::from)
 }
 
-/// A few operations that contradict one another, if the premise holds and there is no linearization.
+/// Returns a few conflicting operations, if the precondition holds and there is no linearization.
 pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
-    let outcome = judge(operations, super::NEVER);
+    let outcome = solve(operations, super::NEVER);
     outcome.and_then(Result::err).unwrap_or_default()
 }
 
-fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
+fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let mut appends: FxHashMap<i64, Span<'_>> = FxHashMap::default();
     let mut reads: Vec<(&[i64], Span<'_>)> = Vec::new();
     for span in spans(operations, end) {
@@ -43,7 +43,7 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let (longest, longest_at) = longest.map_or((&[][..], 0), |(seen, span)| (*seen, span.at));
     let mut members: Vec<(u64, Span<'_>)> = Vec::with_capacity(appends.len() + reads.len());
     for (at, value) in longest.iter().enumerate() {
-        // Nobody appended it, or it is there twice.
+        // The value must have been appended, and must not appear twice.
         let Some(append) = appends.remove(value) else {
             return Some(Err(vec![longest_at]));
         };
@@ -59,7 +59,7 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let unseen = appends.into_values().filter(|append| !append.is_optional());
     members.extend(unseen.map(|append| (after, append)));
     Some(blocks::decide(members).map_err(|mut few| {
-        // Without it nobody knows the order of the appends.
+        // Include the longest read, since it establishes the order of the appends.
         if !longest.is_empty() && !few.contains(&longest_at) {
             few.push(longest_at);
         }

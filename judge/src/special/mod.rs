@@ -1,33 +1,33 @@
-//! Objects for which an order can be found without trying orders.
+//! Decides linearizability without a search, for data types with special structure.
 //!
-//! In general it takes a search to tell whether a history has a linearization. For some objects the
-//! results say so much that sorting is enough, as long as a premise holds, mostly that no value was put
-//! in twice. Each decider here says its premise, its argument and its source; where the premise fails it
-//! gives no answer, and the search goes to work. Their answers are compared with those of the search,
-//! and of the definition, in the tests.
+//! Checking linearizability needs a search in general. For some data types, the results reveal so much that sorting is
+//! enough, provided that a precondition holds, usually that no value is inserted twice. Each decision procedure
+//! documents its precondition, its correctness argument and its source. If the precondition fails, the procedure
+//! returns no result and the general search takes over. The tests compare these procedures with the search and with the
+//! definition.
 //!
-//! | decider | premise | cost |
+//! | module | precondition | cost |
 //! |---|---|---|
 //! | [`set`] | no removals, every element added once | O(n) for n elements read |
 //! | [`log`] | every number appended once | O(n) |
-//! | `pieces` | texts without cas, where time tells who appended each piece | O(n) for n pieces read |
-//! | [`counter`] | all amounts alike | O(n log n) |
-//! | [`fifo_queue`] | every value enqueued once; no dequeue of unknown outcome before it was found empty | O(n log n) |
+//! | `fragments` | strings without CAS, where real time identifies the writer of each fragment | O(n) for n fragments read |
+//! | [`counter`] | all amounts equal | O(n log n) |
+//! | [`fifo_queue`] | every value enqueued once; no indeterminate dequeue before an empty dequeue | O(n log n) |
 //!
-//! Registers have theirs beside the search, which needs it too: unique values are looked at there. There
-//! is none for stacks: the known ones take O(n²) and their proofs have been wrong before (Abdulla et al.
-//! 2025 give counterexamples), so stacks are searched, first by a heuristic that knows them.
+//! The procedure for registers with unique values is part of the general search, which needs the same analysis. Stacks
+//! have none: the known procedures take O(n²) time, and published proofs have been wrong (Abdulla et al. 2025 give
+//! counterexamples). Stacks are therefore searched, starting with a specialized heuristic.
 //!
-//! [`texts`] is no decider: it makes key-value histories with concatenations into register histories, for
-//! the search to look ahead in.
+//! [`texts`] is not a decision procedure. It turns key-value histories with concatenations into register histories, so
+//! that the search can look ahead.
 //!
-//! A model calls its decider in [`Model::decide`](crate::model::Model::decide).
+//! A model calls its procedure from [`Model::decide`](crate::model::Model::decide).
 
 mod blocks;
 pub mod counter;
 pub mod fifo_queue;
+pub(crate) mod fragments;
 pub mod log;
-pub(crate) mod pieces;
 pub mod set;
 pub mod texts;
 
@@ -37,17 +37,17 @@ use crate::{Op, Ret};
 /// The deadline of an operation that need not have taken effect.
 pub const NEVER: u32 = u32::MAX;
 
-/// What a decider found out.
+/// The result of a decision procedure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// With positions among the given operations, in an order that shows it: all that succeeded, and
-    /// those of unknown outcome that took effect.
+    /// Contains a linearization, as indices into the given operations. It includes all successful operations and the
+    /// indeterminate ones that took effect.
     Linearizable(Vec<usize>),
     NotLinearizable,
 }
 
-/// An order that shows it, or a few operations of which no order is possible: one of them may stand for the
-/// others that it contradicts.
+/// A linearization, or a few operations that are involved in a contradiction. Each of these may stand for further
+/// operations that it conflicts with.
 type Proof = Result<Vec<usize>, Vec<usize>>;
 
 impl From<Proof> for Decision {
@@ -59,16 +59,17 @@ impl From<Proof> for Decision {
     }
 }
 
-/// An operation and the time in which it took effect: after its call, before its deadline.
+/// An operation and the interval in which it took effect: after its call and before its deadline.
 #[derive(Clone, Copy, Debug)]
 pub struct Span<'a> {
-    /// Among the given operations.
+    /// Index among the given operations.
     pub at: usize,
     pub op: &'a Op,
-    /// Absent: of unknown outcome.
+    /// The result, or `None` if the operation is indeterminate.
     pub ret: Option<&'a Ret>,
-    /// Positions in the history.
+    /// The position of the invocation in the history.
     pub call: u32,
+    /// The position of the successful completion in the history, or [`NEVER`].
     pub deadline: u32,
 }
 
@@ -78,8 +79,8 @@ impl Span<'_> {
     }
 }
 
-/// The operations that took effect, or may have, as far as they are known just before position `end`.
-/// Failed ones and reads of unknown outcome tell nothing and are left out.
+/// Returns the operations that took effect or may have, as they are known just before position `end`. Failed operations
+/// and indeterminate reads carry no information and are omitted.
 pub fn spans<'a>(operations: &[Operation<'a>], end: u32) -> Vec<Span<'a>> {
     each_span(operations, end).collect()
 }
@@ -106,8 +107,8 @@ pub(crate) fn each_span<'a>(
             deadline,
         }
     });
-    let tells = |span: &Span<'_>| span.ret.is_some() || !span.op.is_read_only();
-    spans.filter(move |span| tells(span) && operations[span.at].failure().is_none())
+    let is_informative = |span: &Span<'_>| span.ret.is_some() || !span.op.is_read_only();
+    spans.filter(move |span| is_informative(span) && operations[span.at].failure().is_none())
 }
 
 #[inline]

@@ -1,16 +1,16 @@
-//! Sets that only grow.
+//! Decides linearizability of a grow-only set.
 //!
-//! Premise: nothing is removed, and no element is added by two operations that may have taken effect.
+//! Precondition: nothing is removed, and no element is added by two operations that may have taken effect.
 //!
-//! What a growing set holds at one time includes what it held before. So the reads can be ordered by
-//! size only, and each must include the one before; reads of one size must be equal. This puts every
-//! operation in its place: an element comes after all reads without it and before all reads with it.
-//! An addition that no read saw comes after all reads if it succeeded; if its outcome is unknown it is
-//! left out, as nothing depends on it. Additions between two reads may come in any order, and so may
-//! equal reads: the history is linearizable if and only if real time allows this order of blocks.
+//! Each state of a grow-only set includes all earlier states. The reads must therefore be ordered by size, each must
+//! include the previous one, and reads of equal size must be equal. This positions every operation: an addition follows
+//! all reads that lack its element and precedes all reads that contain it. A successful addition that no read saw
+//! follows all reads. An indeterminate one is omitted, since nothing depends on it. The additions between two reads may
+//! come in any order, and so may equal reads. The history is linearizable if and only if real time allows this sequence
+//! of blocks.
 //!
-//! (Lee and Mathur 2025 decide sets with unique insertions, where each operation concerns one element,
-//! in linear time. Here reads see the whole set, which says more, and makes it simpler.)
+//! Lee and Mathur (2025) decide sets with unique insertions in linear time when each operation accesses one element.
+//! Here reads return the whole set, which reveals more and makes the problem simpler.
 
 use super::{Decision, Proof, Span, blocks, spans};
 use crate::history::Operation;
@@ -19,22 +19,22 @@ use rustc_hash::FxHashMap;
 
 struct Addition<'a> {
     span: Span<'a>,
-    /// The first reads, by size, that saw it.
+    /// The first group of equal-sized reads that contains the element.
     seen_by: Option<u64>,
 }
 
-/// Decides where the premise holds.
+/// Decides linearizability, or returns `None` if the precondition does not hold.
 pub fn decide(operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-    judge(operations, end).map(Decision::from)
+    solve(operations, end).map(Decision::from)
 }
 
-/// A few operations that contradict one another, if the premise holds and there is no linearization.
+/// Returns a few conflicting operations, if the precondition holds and there is no linearization.
 pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
-    let outcome = judge(operations, super::NEVER);
+    let outcome = solve(operations, super::NEVER);
     outcome.and_then(Result::err).unwrap_or_default()
 }
 
-fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
+fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let spans = spans(operations, end);
     let mut additions: FxHashMap<i64, Addition<'_>> = FxHashMap::default();
     let mut reads: Vec<(&[i64], Span<'_>)> = Vec::new();
@@ -63,7 +63,7 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
         if seen.len() > size {
             group += 1;
         }
-        // It must see all that smaller reads saw; only the first of its size may see more.
+        // A read must contain everything that smaller reads did, and only the first read of each size may add elements.
         let mut known = 0;
         for element in seen {
             let Some(addition) = additions.get_mut(element) else {
@@ -91,7 +91,7 @@ fn judge(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     Some(blocks::decide(members))
 }
 
-/// Whether nothing is listed twice.
+/// Returns whether a read has no duplicates.
 fn is_set(seen: &[i64]) -> bool {
     if seen.is_sorted_by(|a, b| a < b) {
         return true;

@@ -1,55 +1,55 @@
-//! Texts that are lengthened: which text each concatenation found and left.
+//! Infers the string that each concatenation observed and the string that it produced.
 //!
-//! A concatenation can take effect whatever is there, so by itself it tells the search nothing. But where
-//! every suffix is used once, a text that was seen tells by its end which operation made it, and from
-//! what: `v1+a+b` was made of `v1+a` by the one that adds `+b`. So the operations on a key become
-//! those on a register, for which everything is known that unique values make known:
+//! A concatenation is possible in any state, so on its own it gives the search no information. If every suffix is used
+//! only once, however, the end of an observed string identifies the operation that produced it, and its input: `v1+a+b`
+//! was produced from `v1+a` by the operation that appends `+b`. The operations on a key can then be rewritten as
+//! register operations, to which all optimizations for unique values apply:
 //!
-//! - A concatenation whose text was seen, or is the beginning of one that was, is a cas from the text
-//!   before to the text after: nothing else can have made it, so it took effect just there.
-//! - Of any other concatenation nobody saw the result, and no text that was seen is built on it. So
-//!   whatever comes right after it overwrites it, or is another such concatenation: it is a write of
-//!   a value of its own that nobody sees.
-//! - A cas of unknown outcome whose result nobody saw need not have happened, for the same reason. It
-//!   might have found a text that nobody else saw, so it is left out.
+//! - A concatenation whose result was observed, or is a prefix of an observed string, becomes a CAS from its input to
+//!   its result. Nothing else can have produced that string, so it took effect exactly there.
+//! - The result of any other concatenation was not observed, and no observed string is built on it. The next operation
+//!   therefore overwrites it or is another such concatenation, so it becomes a write of a unique value that is never
+//!   read.
+//! - An indeterminate CAS whose result was not observed need not have taken effect, for the same reason. It is omitted,
+//!   because it might have expected a string that no other operation observed.
 //!
-//! Seen means: by an operation that certainly took effect, which a cas of unknown outcome has if its
-//! result was seen and nothing else makes it.
+//! "Observed" means observed by an operation that definitely took effect. That includes an indeterminate CAS whose
+//! result was observed and has no other writer.
 //!
-//! Premise: suffixes are used once and not empty, no text that was seen can be taken apart in two ways,
-//! and there are no numbers, to which nothing can be appended.
+//! Precondition: suffixes are unique and non-empty, no observed string can be split in two ways, and there are no
+//! numbers, which cannot be appended to.
 
 use crate::model::Footprint;
 use crate::{Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// All operations of one object that are alike.
+/// A class of operations on one object that have the same arguments and the same result.
 #[derive(Clone, Copy, Debug)]
 pub struct Alike<'a> {
     pub op: &'a Op,
-    /// Absent: of unknown outcome.
+    /// The result, or `None` if the operations are indeterminate.
     pub ret: Option<&'a Ret>,
     pub count: u32,
 }
 
-/// What is made how.
+/// An index of the operations that produce each string.
 struct Texts<'a> {
     initial: &'a Value,
-    /// How often a write or cas makes this.
+    /// The number of writes and CAS operations that install each value.
     written: HashMap<&'a Value, u32>,
-    /// By suffix: the position of its concatenation.
+    /// The index of the concatenation that appends each suffix.
     suffixes: HashMap<&'a str, usize>,
-    /// Of the suffixes, ascending.
+    /// The distinct suffix lengths, in ascending order.
     lengths: Vec<usize>,
-    /// By position: what the concatenation found and left.
-    joints: Vec<Option<(Value, Value)>>,
-    /// All that was seen, and the beginnings of it.
+    /// The input and the result of each concatenation, by operation index.
+    concatenations: Vec<Option<(Value, Value)>>,
+    /// All observed values, and the prefixes that they were built from.
     seen: HashSet<Value>,
 }
 
-/// What each of the operations does to a register that holds `initial` at first, where the premise holds.
-/// `alone` tells it of an operation that is no concatenation.
+/// Returns the footprint of each class of operations on a register with the given initial value, or `None` if the
+/// precondition does not hold. `alone` computes the footprint of an operation other than a concatenation.
 pub fn footprints(
     initial: &Value,
     operations: &[Alike<'_>],
@@ -66,8 +66,8 @@ pub fn footprints(
             op => alone(op, alike.ret),
         })
         .collect();
-    let mut texts = Texts::of(initial, operations, &known)?;
-    texts.look(operations, &known)?;
+    let mut texts = Texts::new(initial, operations, &known)?;
+    texts.split_observed(operations, &known)?;
     operations
         .iter()
         .zip(&known)
@@ -81,8 +81,8 @@ fn is_concat(op: &Op) -> bool {
 }
 
 impl<'a> Texts<'a> {
-    /// `None` where the premise fails by the operations alone.
-    fn of(
+    /// Builds the index. Returns `None` if the arguments of the operations already violate the precondition.
+    fn new(
         initial: &'a Value,
         operations: &[Alike<'a>],
         known: &'a [Option<Footprint>],
@@ -92,7 +92,7 @@ impl<'a> Texts<'a> {
             written: HashMap::new(),
             suffixes: HashMap::new(),
             lengths: Vec::new(),
-            joints: vec![None; operations.len()],
+            concatenations: vec![None; operations.len()],
             seen: HashSet::new(),
         };
         let is_number = |value: &Value| matches!(value, Value::Int(_));
@@ -108,7 +108,7 @@ impl<'a> Texts<'a> {
                 continue;
             }
             if let Some(value) = &known.as_ref()?.installs {
-                // An empty text and nil become the same by a concatenation.
+                // An empty string and nil are indistinguishable after a concatenation.
                 if is_number(value) || is_empty(value) {
                     return None;
                 }
@@ -123,24 +123,29 @@ impl<'a> Texts<'a> {
         Some(texts)
     }
 
-    /// Takes apart all that was seen.
-    fn look(&mut self, operations: &[Alike<'_>], known: &[Option<Footprint>]) -> Option<()> {
+    /// Splits all observed strings.
+    fn split_observed(
+        &mut self,
+        operations: &[Alike<'_>],
+        known: &[Option<Footprint>],
+    ) -> Option<()> {
         let mut undecided: Vec<&Footprint> = Vec::new();
         for (alike, known) in operations.iter().zip(known) {
             match known {
-                Some(footprint) if alike.ret.is_some() => self.see(footprint)?,
+                Some(footprint) if alike.ret.is_some() => self.observe(footprint)?,
                 Some(footprint) => undecided.push(footprint),
                 None => {}
             }
         }
-        // What was seen shows that some more took effect, which then saw something themselves.
+        // Observed values prove that further operations took effect, and their own observations then count too.
         loop {
             let before = undecided.len();
             let mut rest = Vec::new();
             for footprint in undecided {
-                match self.took_effect(footprint) {
-                    true => self.see(footprint)?,
-                    false => rest.push(footprint),
+                if self.took_effect(footprint) {
+                    self.observe(footprint)?
+                } else {
+                    rest.push(footprint)
                 }
             }
             if rest.len() == before {
@@ -158,17 +163,17 @@ impl<'a> Texts<'a> {
         })
     }
 
-    /// Takes apart what an operation found. `None` if there are two ways.
-    fn see(&mut self, footprint: &Footprint) -> Option<()> {
+    /// Splits the string that an operation observed. Returns `None` if it can be split in two ways.
+    fn observe(&mut self, footprint: &Footprint) -> Option<()> {
         let mut next = footprint.observes.clone();
         while let Some(value) = next.take() {
             if self.seen.contains(&value) {
                 break;
             }
-            if let Some((at, before)) = self.take_apart(&value)? {
-                // One concatenation can't make two texts: the second then has no maker.
-                if self.joints[at].is_none() {
-                    self.joints[at] = Some((before.clone(), value.clone()));
+            if let Some((at, before)) = self.split(&value)? {
+                // A concatenation cannot produce two strings, so the second one is left without a writer.
+                if self.concatenations[at].is_none() {
+                    self.concatenations[at] = Some((before.clone(), value.clone()));
                     next = Some(before);
                 }
             }
@@ -177,8 +182,9 @@ impl<'a> Texts<'a> {
         Some(())
     }
 
-    /// The concatenation that made a text, and what it found; `Some(None)`: none did. `None`: unclear.
-    fn take_apart(&self, value: &Value) -> Option<Option<(usize, Value)>> {
+    /// Returns the concatenation that produced a string, and its input. Returns `Some(None)` if there is none, and
+    /// `None` if it is ambiguous.
+    fn split(&self, value: &Value) -> Option<Option<(usize, Value)>> {
         let Value::Text(text) = value else {
             return Some(None);
         };
@@ -199,9 +205,10 @@ impl<'a> Texts<'a> {
             }
         }
         let elsewhere = self.written.contains_key(value) || value == self.initial;
-        match found.is_some() && elsewhere {
-            true => None,
-            false => Some(found),
+        if found.is_some() && elsewhere {
+            None
+        } else {
+            Some(found)
         }
     }
 
@@ -212,14 +219,14 @@ impl<'a> Texts<'a> {
         known: &Option<Footprint>,
     ) -> Option<Footprint> {
         let Some(footprint) = known else {
-            return Some(match self.joints[at].clone() {
+            return Some(match self.concatenations[at].clone() {
                 Some((before, after)) => Footprint {
                     observes: Some(before),
                     installs: Some(after),
                 },
                 None => Footprint {
                     observes: None,
-                    installs: Some(nobodys(at)),
+                    installs: Some(unobserved_value(at)),
                 },
             });
         };
@@ -229,19 +236,20 @@ impl<'a> Texts<'a> {
         };
         if !self.seen.contains(left) {
             return Some(Footprint {
-                observes: Some(nobodys(at)),
+                observes: Some(unobserved_value(at)),
                 installs: Some(left.clone()),
             });
         }
-        // What it found, if it took effect, may have been made by a concatenation that nobody else saw.
-        match self.seen.contains(found) || self.take_apart(found)?.is_none() {
-            true => Some(footprint.clone()),
-            false => None,
+        // If it took effect, its expected value may have come from a concatenation that no other operation observed.
+        if self.seen.contains(found) || self.split(found)?.is_none() {
+            Some(footprint.clone())
+        } else {
+            None
         }
     }
 }
 
-/// A value that no operation names: texts with this beginning would have to come from a client.
-fn nobodys(at: usize) -> Value {
-    Value::Text(format!("\0nobody saw what {at} left").into())
+/// Returns a unique placeholder value that no operation is expected to mention, since it starts with a NUL character.
+fn unobserved_value(at: usize) -> Value {
+    Value::Text(format!("\0unobserved result of {at}").into())
 }

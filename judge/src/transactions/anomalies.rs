@@ -1,69 +1,68 @@
-//! The anomalies by name (Adya 1999; Kingsbury and Alvaro 2020), and which of them are special cases of
-//! which.
+//! The names of anomalies (Adya 1999; Kingsbury and Alvaro 2020), and which anomalies are special cases of others.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// What a cycle of dependencies is made of.
+/// The class of a dependency cycle, determined by the kinds of its edges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Shape {
-    /// Only ww.
+    /// Only ww edges.
     G0,
-    /// ww and at least one wr.
+    /// Only ww and wr edges, with at least one wr.
     G1c,
-    /// Exactly one rw.
+    /// Exactly one rw edge.
     GSingle,
-    /// Two or more rw, none following another.
+    /// Two or more rw edges, none of them adjacent.
     GNonadjacent,
-    /// Two or more rw, of which two follow one another.
+    /// Two or more rw edges, at least two of them adjacent.
     G2Item,
-    /// The same with reads by predicate. The vocabulary has no such reads: it is never found, but models
-    /// forbid it.
+    /// Like G2-item, but including predicate reads. Histories have no predicate reads, so this is never reported; it
+    /// exists because models forbid it.
     G2,
 }
 
-/// Which orders besides data dependencies a cycle needs.
+/// The ordering edges that a cycle needs in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     Data,
-    /// The order in which one process did things.
+    /// Process order: the order of the transactions of one process.
     Process,
-    /// What ended before something else began.
+    /// Real-time order: one transaction completed before another was invoked.
     Realtime,
 }
 
-/// An anomaly's name; the greater ones are the milder.
+/// The name of an anomaly. Names are ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Name {
-    /// A read shows something that nobody wrote.
+    /// A read returned a value that was never written.
     GarbageRead,
-    /// A list holds an element twice that was appended once.
+    /// A list contains two copies of an element that was appended once.
     DuplicateElements,
-    /// Two reads of a list contradict one another: neither is the beginning of the other.
+    /// Two reads of a list disagree: neither is a prefix of the other.
     IncompatibleOrder,
-    /// A committed write built upon a failed one.
+    /// A committed write was based on an aborted write.
     DirtyUpdate,
-    /// A committed transaction read what a failed one wrote.
+    /// Aborted read: a committed transaction read a value written by an aborted one.
     G1a,
-    /// A read shows a value that its writer overwrote in the same transaction.
+    /// Intermediate read: a read returned a value that its writer overwrote in the same transaction.
     G1b,
-    /// A transaction read what it wrote only later.
+    /// A transaction read a value before writing that value itself.
     FutureRead,
     /// A transaction contradicts its own earlier reads and writes.
     Internal,
     /// Two transactions read the same version of an object and both wrote it.
     LostUpdate,
-    /// A transaction wrote over something of another, and read elsewhere what that one had replaced.
+    /// A transaction overwrote one write of another transaction, but missed a second write of that transaction.
     StaleOverwrite,
-    /// A transaction saw something of another, and afterwards what that one had replaced.
+    /// A transaction observed one write of another transaction, and a later read missed a second write of it.
     ObservedTransactionVanishes,
-    /// The same in any order: a transaction saw another in part.
+    /// A transaction observed only some of the writes of another, regardless of the order of its reads.
     FracturedRead,
-    /// A transaction saw an effect and not its cause.
+    /// A transaction observed an effect but not its cause.
     CausalityViolation,
-    /// Transactions saw the writes of others in orders that contradict one another.
+    /// Transactions observed the writes of other transactions in conflicting orders.
     LongFork,
     Cycle(Shape, Scope),
 }
@@ -82,7 +81,7 @@ impl Shape {
         Shape::G2,
     ];
 
-    /// Whether every cycle of this shape counts as one of the `other`.
+    /// Returns whether every cycle of this shape also counts as a cycle of shape `other`.
     fn implies(self, other: Shape) -> bool {
         match self {
             Shape::G0 | Shape::G1c => other == self || other == Shape::G1c,
@@ -116,7 +115,7 @@ impl Name {
         (Name::LongFork, "long-fork"),
     ];
 
-    /// All names, the gravest first.
+    /// Returns all names, most severe first.
     pub fn all() -> impl Iterator<Item = Name> {
         let plain = Self::PLAIN.into_iter().map(|(name, _)| name);
         let cycles = Scope::ALL
@@ -125,7 +124,7 @@ impl Name {
         plain.chain(cycles)
     }
 
-    /// Whether a history with this anomaly counts as one with the `other`.
+    /// Returns whether a history with this anomaly also counts as having the anomaly `other`.
     pub fn implies(self, other: Name) -> bool {
         if self == other {
             return true;
@@ -136,7 +135,7 @@ impl Name {
             }
             (Name::IncompatibleOrder | Name::DirtyUpdate, Name::G1a) => true,
             (Name::FutureRead, Name::Internal) => true,
-            // Whichever of the two wrote first: the other read what it overwrote, and wrote after it.
+            // Whichever transaction wrote first, the other one missed that write and then overwrote it.
             (Name::LostUpdate, Name::StaleOverwrite) => true,
             (
                 Name::LostUpdate | Name::StaleOverwrite | Name::CausalityViolation,
@@ -151,7 +150,7 @@ impl Name {
         }
     }
 
-    /// The gravest first.
+    /// Returns the position in the severity order; 0 is the most severe.
     fn rank(self) -> usize {
         Self::all()
             .position(|name| name == self)
@@ -227,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_is_read_as_it_is_written() {
+    fn every_name_round_trips() {
         let names: Vec<Name> = Name::all().collect();
         assert_eq!(names.len(), 32);
         for name in names {
@@ -237,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cycle_is_a_special_case_of_those_with_more_freedom() {
+    fn specific_anomalies_imply_more_general_ones() {
         let name = |text: &str| text.parse::<Name>().unwrap();
         for (special, general) in [
             ("G0", "G1c-realtime"),

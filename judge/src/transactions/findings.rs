@@ -1,46 +1,47 @@
-//! What an analysis brings to light, and the verdict on it.
+//! Collects the results of an analysis and turns them into a verdict.
 
 use super::anomalies::Name;
 use super::graph::{Builder, Kinds, RW, WR, WW};
-use super::infer::{Doubts, Evidence, Sightings, time};
-use super::intern::{TransactionStatus, Transactions, Unfit};
+use super::infer::{Ambiguities, Detected, Evidence, time};
+use super::intern::{CheckError, TransactionStatus, Transactions};
 use super::search::{self, Cycle, Cycles};
 use super::{Anomaly, AnomalyStep, Isolation, Transactional};
 use crate::meter::{Exhausted, Meter};
 use crate::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
 
-/// What was found, as far as the analysis came.
+/// The results of an analysis, which may have stopped early.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
-    pub sightings: Sightings,
-    pub doubts: Doubts,
+    pub detected: Detected,
+    pub ambiguities: Ambiguities,
     pub found: Cycles,
     pub cycles: Vec<Anomaly>,
     pub order: Order,
-    figures: Map<String, Json>,
+    metrics: Map<String, Json>,
     committed: usize,
 }
 
-/// What is known of an order of the versions that the model allows.
+/// The outcome of the search for a version order that the model allows.
 #[derive(Debug, Default)]
 pub(super) enum Order {
-    /// None was looked for: the model asks for nothing that cycles would not show.
+    /// No search was run, because the cycle search covers everything that the model requires.
     #[default]
-    Unsought,
+    NotSearched,
+    /// An allowed order exists.
     Cycles,
-    /// Neither was an order found, nor that there is none.
+    /// The search neither found an order nor ruled one out.
     Open(String),
 }
 
 impl Findings {
     pub fn count(&mut self, transactions: &Transactions<'_>) {
-        let count = |fate| {
+        let count = |status| {
             let all = transactions.all.iter();
-            all.filter(|txn| txn.fate == fate).count()
+            all.filter(|txn| txn.status == status).count()
         };
         self.committed = count(TransactionStatus::Committed);
-        for (name, figure) in [
+        for (name, metric) in [
             ("transactions", transactions.all.len()),
             ("committed", self.committed),
             ("failed", count(TransactionStatus::Aborted)),
@@ -48,61 +49,65 @@ impl Findings {
             ("steps", transactions.steps_total()),
             ("objects", transactions.keys.len()),
         ] {
-            self.figures.insert(name.to_owned(), json!(figure));
+            self.metrics.insert(name.to_owned(), json!(metric));
         }
     }
 
-    /// Whether nothing speaks against the history so far, and every read names its writer.
+    /// Returns whether no anomaly has been found so far and every read identifies its writer.
     pub fn is_clean(&self) -> bool {
-        self.sightings.counts.is_empty() && self.doubts.count == 0
+        self.detected.counts.is_empty() && self.ambiguities.count == 0
     }
 
-    /// Builds the graph of dependencies and looks for cycles.
+    /// Builds the dependency graph and searches it for cycles.
     pub fn connect(&mut self, data: &impl Evidence, meter: &mut Meter) -> Result<(), Exhausted> {
         let transactions = data.transactions();
         let mut builder = Builder::new(transactions.all.len());
         data.add_edges(&mut builder, meter)?;
         time::add(transactions, &mut builder, meter)?;
         let graph = builder.build(meter)?;
-        self.figures
+        self.metrics
             .insert("dependencies".into(), json!(graph.edges()));
         let searched = search::search(graph, &mut self.found, meter);
         for (name, cycles) in &self.found.cycles {
-            let told = cycles
+            let described = cycles
                 .iter()
                 .map(|cycle| transactions.cycle(*name, cycle, data));
-            self.cycles.extend(told);
+            self.cycles.extend(described);
         }
         searched
     }
 
-    /// An anomaly that the model forbids.
+    /// Returns the most severe anomaly that the model forbids.
     pub fn culprit(&self, model: Isolation) -> Option<&Anomaly> {
-        let all = self.sightings.shown.iter().chain(&self.cycles);
+        let all = self.detected.shown.iter().chain(&self.cycles);
         all.filter(|anomaly| model.forbids(anomaly.name))
             .min_by_key(|anomaly| (anomaly.name, anomaly.steps.len()))
     }
 
-    /// `stopped` says why the analysis could not go on.
-    pub fn verdict(self, by: &Transactional, stopped: Option<Unfit>) -> Verdict {
+    /// Builds the verdict. `stopped` is the reason why the analysis ended early, if it did.
+    pub fn verdict(self, by: &Transactional, stopped: Option<CheckError>) -> Verdict {
         let model = by.model;
-        let partly = self.found.partly.iter().find(|name| model.forbids(**name));
+        let incomplete = self
+            .found
+            .incomplete
+            .iter()
+            .find(|name| model.forbids(**name));
         let verdict = if let Some(culprit) = self.culprit(model) {
             let mut operations = Vec::new();
-            named(&culprit.steps, &mut operations);
+            collect_indices(&culprit.steps, &mut operations);
             let reason = format!("not {model}: {}: {}", culprit.name, culprit.why);
             Verdict::invalid(reason).with("operations", operations)
-        } else if let Some(unfit) = &stopped {
-            Verdict::unknown(unfit.to_string())
+        } else if let Some(cause) = &stopped {
+            Verdict::unknown(cause.to_string())
         } else if self.committed == 0 {
             Verdict::unknown(format!("no {} transaction was committed", by.kind.name()))
-        } else if self.doubts.count > 0 {
-            Verdict::unknown(self.doubts.why.clone())
+        } else if self.ambiguities.count > 0 {
+            Verdict::unknown(self.ambiguities.why.clone())
         } else {
-            match (&self.order, partly) {
+            match (&self.order, incomplete) {
                 (Order::Open(why), _) => Verdict::unknown(why.clone()),
-                (Order::Unsought, Some(name)) => Verdict::unknown(format!(
-                    "cycles were found, and the search among them for {name} was too long to be completed"
+                (Order::NotSearched, Some(name)) => Verdict::unknown(format!(
+                    "the history has dependency cycles, but the search for {name} among them reached its work limit"
                 )),
                 _ => Verdict::valid(),
             }
@@ -111,14 +116,14 @@ impl Findings {
         self.details(verdict.with("model", model.name()), stopped)
     }
 
-    fn details(mut self, mut verdict: Verdict, stopped: Option<Unfit>) -> Verdict {
-        verdict.details.append(&mut self.figures);
+    fn details(mut self, mut verdict: Verdict, stopped: Option<CheckError>) -> Verdict {
+        verdict.details.append(&mut self.metrics);
         let names = self.names();
-        let mut anomalies = self.sightings.shown;
+        let mut anomalies = self.detected.shown;
         anomalies.append(&mut self.cycles);
         anomalies.sort_by_key(|anomaly| (anomaly.name, anomaly.steps.len()));
         if !anomalies.is_empty() {
-            let counts = self.sightings.counts.iter();
+            let counts = self.detected.counts.iter();
             let counts: Map<String, Json> = counts
                 .map(|(name, count)| (name.to_string(), json!(count)))
                 .collect();
@@ -129,16 +134,16 @@ impl Findings {
         if self.found.components > 0 {
             verdict = verdict
                 .with("components", self.found.components)
-                .with("greatest_component", self.found.greatest);
+                .with("greatest_component", self.found.largest);
         }
-        if let Some(unfit) = stopped {
-            verdict = verdict.with("stopped", unfit.to_string());
+        if let Some(cause) = stopped {
+            verdict = verdict.with("stopped", cause.to_string());
         }
-        if !self.found.partly.is_empty() {
-            verdict = verdict.with("partly_searched", json!(self.found.partly));
+        if !self.found.incomplete.is_empty() {
+            verdict = verdict.with("partly_searched", json!(self.found.incomplete));
         }
-        if self.doubts.count > 0 {
-            verdict = verdict.with("doubts", self.doubts.count);
+        if self.ambiguities.count > 0 {
+            verdict = verdict.with("doubts", self.ambiguities.count);
         }
         let not = Isolation::excluded_by(&names);
         let weakest = Isolation::weakest(&not);
@@ -156,30 +161,30 @@ impl Findings {
             .with("may_be", json!(Isolation::strongest(&possible)))
     }
 
-    /// All anomalies that were found, also as what else they are.
+    /// Returns the names of all anomalies found, including the weaker models' names for the cycles.
     fn names(&self) -> Vec<Name> {
-        let sighted = self.sightings.counts.keys().copied();
+        let acyclic = self.detected.counts.keys().copied();
         let cycles = self.found.cycles.values().flatten();
         let kinds = |cycle: &Cycle| cycle.iter().map(|(_, kind)| *kind).collect::<Vec<Kinds>>();
         let cycles = cycles.flat_map(|cycle| special_cases(&kinds(cycle)));
-        let told = self.cycles.iter().map(|anomaly| anomaly.name);
-        sighted.chain(cycles).chain(told).collect()
+        let described = self.cycles.iter().map(|anomaly| anomaly.name);
+        acyclic.chain(cycles).chain(described).collect()
     }
 }
 
-/// The transactions of some steps, and those on which their dependencies rest.
-fn named(steps: &[AnomalyStep], indices: &mut Vec<u64>) {
+/// Collects the indices of the transactions in `steps` and of those that their dependencies are derived from.
+fn collect_indices(steps: &[AnomalyStep], indices: &mut Vec<u64>) {
     for step in steps {
         if !indices.contains(&step.index) {
             indices.push(step.index);
         }
     }
     for step in steps {
-        named(&step.because, indices);
+        collect_indices(&step.because, indices);
     }
 }
 
-/// What the models without an order of all versions know a cycle of data dependencies as.
+/// Returns the names under which models without a total version order forbid a cycle of data dependencies.
 pub(super) fn special_cases(kinds: &[Kinds]) -> Vec<Name> {
     let count = |wanted: Kinds| kinds.iter().filter(|kind| **kind == wanted).count();
     let (ww, wr, rw) = (count(WW), count(WR), count(RW));
@@ -210,19 +215,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cycles_are_also_what_weaker_models_forbid() {
-        let named = special_cases;
-        assert_eq!(named(&[WR, RW]), [Name::FracturedRead, Name::LongFork]);
+    fn cycles_map_to_the_anomalies_of_weaker_models() {
+        let collect_indices = special_cases;
         assert_eq!(
-            named(&[WR, WR, RW]),
+            collect_indices(&[WR, RW]),
+            [Name::FracturedRead, Name::LongFork]
+        );
+        assert_eq!(
+            collect_indices(&[WR, WR, RW]),
             [Name::CausalityViolation, Name::LongFork]
         );
-        assert_eq!(named(&[RW, WW]), [Name::StaleOverwrite]);
-        assert_eq!(named(&[WR, RW, WR, RW]), [Name::LongFork]);
-        assert_eq!(named(&[RW, WW, WR]), [Name::LongFork]);
-        assert_eq!(named(&[WR, WW, RW]), []);
-        assert_eq!(named(&[RW, RW]), []);
+        assert_eq!(collect_indices(&[RW, WW]), [Name::StaleOverwrite]);
+        assert_eq!(collect_indices(&[WR, RW, WR, RW]), [Name::LongFork]);
+        assert_eq!(collect_indices(&[RW, WW, WR]), [Name::LongFork]);
+        assert_eq!(collect_indices(&[WR, WW, RW]), []);
+        assert_eq!(collect_indices(&[RW, RW]), []);
         let name = Name::Cycle(Shape::GSingle, Scope::Data);
-        assert!(named(&[WR, RW]).iter().any(|one| one.implies(name)));
+        assert!(
+            collect_indices(&[WR, RW])
+                .iter()
+                .any(|one| one.implies(name))
+        );
     }
 }

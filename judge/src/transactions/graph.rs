@@ -1,10 +1,9 @@
-//! The graph of dependencies between transactions.
+//! The dependency graph of the transactions (Adya's direct serialization graph).
 //!
-//! Where many transactions precede many others for one reason (everything that ended before everything
-//! that began later), an edge for each pair would be too many. Such edges go through *junctions*: nodes
-//! that stand for no transaction. Edges into a junction have the kind of the dependency, edges out of it
-//! are [`VIA`]; a path from one transaction through junctions to another is one dependency, of the kind
-//! of its first edge.
+//! When many transactions precede many others for the same reason, as in real-time order, one edge per pair would be
+//! quadratic. Such dependencies are routed through *junctions*: auxiliary nodes that represent no transaction. An edge
+//! into a junction carries the kind of the dependency, and edges out of it are [`VIA`]. A path from one transaction
+//! through junctions to another is a single dependency, with the kind of its first edge.
 
 use super::intern::TxnId;
 use crate::graph::{Components, Digraph, Rows};
@@ -17,15 +16,15 @@ use std::ops::Range;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EdgeKind {
-    /// The second wrote over what the first wrote.
+    /// Write dependency: the second transaction overwrote a write of the first.
     Ww,
-    /// The second read what the first wrote.
+    /// Read dependency: the second transaction read a write of the first.
     Wr,
-    /// The second wrote over what the first read.
+    /// Anti-dependency: the second transaction overwrote a version that the first read.
     Rw,
-    /// One process did the first and then the second.
+    /// The same process executed the first transaction and then the second.
     Process,
-    /// The first was completed before the second was invoked.
+    /// The first transaction completed before the second was invoked.
     Realtime,
 }
 
@@ -37,12 +36,12 @@ pub(super) const WR: Kinds = 2;
 pub(super) const RW: Kinds = 4;
 pub(super) const PROCESS: Kinds = 8;
 pub(super) const REALTIME: Kinds = 16;
-/// Out of a junction; allowed wherever the junction could be entered.
+/// An edge out of a junction. Any search that can enter the junction may follow it.
 pub(super) const VIA: Kinds = 32;
-/// An rw that rests on real time: what was read was written before the second transaction began.
+/// An rw edge inferred from real time: the version that was read was written before the second transaction began.
 pub(super) const LATE_RW: Kinds = 64;
 
-/// A transaction, or beyond those a junction.
+/// A transaction or a junction. Junctions are numbered after all transactions.
 pub(super) type Node = u32;
 
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +51,7 @@ struct Edge {
     kind: Kinds,
 }
 
-/// Collects edges.
+/// Collects the edges of a [`Graph`].
 #[derive(Debug)]
 pub(super) struct Builder {
     transactions: u32,
@@ -61,24 +60,24 @@ pub(super) struct Builder {
     charged: usize,
 }
 
-/// The edges, by the node that they leave.
+/// A dependency graph, stored as adjacency lists.
 #[derive(Debug)]
 pub(super) struct Graph {
     transactions: u32,
     edges: Rows<(Node, Kinds)>,
 }
 
-/// Some kinds of edges.
+/// A view of a graph that contains only the given kinds of edges.
 pub(super) struct Restricted<'g> {
     pub graph: &'g Graph,
     pub kinds: Kinds,
 }
 
-/// A graph in which no rw follows another. Node `2 n` is the node `n` when it was reached by another kind
-/// of dependency, `2 n + 1` when it was reached by rw.
-pub(super) struct Apart<'g> {
+/// A view of a graph in which no path has two adjacent rw edges. Node `2 n + 1` is node `n` reached by an rw edge, and
+/// node `2 n` is node `n` reached by any other dependency.
+pub(super) struct NonadjacentRw<'g> {
     pub graph: &'g Graph,
-    /// Kinds besides rw.
+    /// The allowed kinds other than rw.
     pub kinds: Kinds,
     /// The kinds that count as rw.
     pub rw: Kinds,
@@ -93,7 +92,7 @@ impl EdgeKind {
         EdgeKind::Realtime,
     ];
 
-    pub(super) fn of(kind: Kinds) -> Option<Self> {
+    pub(super) fn from_mask(kind: Kinds) -> Option<Self> {
         match kind {
             WW => Some(EdgeKind::Ww),
             WR => Some(EdgeKind::Wr),
@@ -137,12 +136,12 @@ impl Builder {
         self.edges.push(Edge { from, to, kind });
     }
 
-    /// Edges from every source, of its kind, to every target but itself. `targets` are distinct and
-    /// ascending.
+    /// Adds a dependency of the given kind from every source to every target other than itself. `targets` must be
+    /// distinct and sorted.
     ///
-    /// Takes room for the number of both, not for their product. With targets t1, t2, ... two chains of
-    /// junctions are laid: one leads from its i-th junction to t1 ... ti, the other to ti ... tn. A source
-    /// that is itself the target ti enters the first at i - 1 and the second at i + 1.
+    /// The space needed is linear in the number of sources and targets. For targets t1 ... tn, two chains of junctions
+    /// are built: the i-th junction of one reaches t1 ... ti, and that of the other reaches ti ... tn. A source that is
+    /// itself the target ti enters the first chain at i - 1 and the second at i + 1.
     pub fn fan(&mut self, sources: &[(TxnId, Kinds)], targets: &[TxnId]) {
         if sources.len() <= 2 || targets.len() <= 2 {
             for (source, kind) in sources {
@@ -184,7 +183,7 @@ impl Builder {
         }
     }
 
-    /// Asks for the memory of the edges added since the last call.
+    /// Charges the meter for the edges added since the last call.
     pub fn settle(&mut self, meter: &mut Meter) -> Result<(), Exhausted> {
         let grown = self.edges.capacity() - self.charged.min(self.edges.capacity());
         self.charged = self.edges.capacity();
@@ -192,7 +191,7 @@ impl Builder {
     }
 
     pub fn build(mut self, meter: &mut Meter) -> Result<Graph, Exhausted> {
-        meter.stage("laying out the graph")?;
+        meter.stage("building the dependency graph")?;
         self.settle(meter)?;
         meter.room::<u32>(self.nodes as usize + 1)?;
         meter.room::<(Node, Kinds)>(self.edges.len())?;
@@ -208,7 +207,7 @@ impl Builder {
 }
 
 impl Graph {
-    /// Transactions and junctions.
+    /// Returns the number of nodes, including junctions.
     pub fn nodes(&self) -> usize {
         self.edges.count()
     }
@@ -225,13 +224,13 @@ impl Graph {
         self.edges.row(node)
     }
 
-    /// Where an edge leads, and its kind.
+    /// Returns the target and the kind of an edge.
     pub fn edge(&self, edge: usize) -> (Node, Kinds) {
         self.edges.all()[edge]
     }
 
-    /// The part of the graph within components of more than one node, and the node here that each of its
-    /// nodes stands for. `transactions` stay before junctions.
+    /// Returns the subgraph made of the components with more than one node, and a map from its nodes to the nodes of
+    /// this graph. Transactions are still numbered before junctions.
     pub fn within(
         &self,
         components: &Components,
@@ -274,13 +273,13 @@ impl Digraph for Restricted<'_> {
         (kind & (self.kinds | VIA) != 0).then_some(target)
     }
 
-    /// The edges out of a junction belong to the one into it.
+    /// Edges out of a junction add no length, since they continue the edge that entered it.
     fn is_free(&self, edge: usize) -> bool {
         self.graph.edge(edge).1 == VIA
     }
 }
 
-impl Digraph for Apart<'_> {
+impl Digraph for NonadjacentRw<'_> {
     fn nodes(&self) -> usize {
         2 * self.graph.nodes()
     }
@@ -311,7 +310,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    /// The dependencies between transactions, junctions collapsed.
+    /// Returns the dependencies between transactions, with junctions collapsed.
     fn dependencies(graph: &Graph) -> BTreeSet<(Node, Node, Kinds)> {
         let mut found = BTreeSet::new();
         for from in 0..graph.transactions {
@@ -354,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fan_of_thousands_takes_thousands_of_edges() {
+    fn a_fan_needs_a_linear_number_of_edges() {
         let mut builder = Builder::new(10_000);
         let targets: Vec<TxnId> = (0..10_000).map(TxnId).collect();
         let sources: Vec<_> = targets.iter().map(|id| (*id, RW)).collect();
@@ -363,14 +362,14 @@ mod tests {
     }
 
     #[test]
-    fn cycles_with_adjacent_rw_are_none_of_the_graph_that_keeps_them_apart() {
+    fn the_nonadjacent_view_has_no_cycles_with_adjacent_rw() {
         let cyclic = |kinds: [Kinds; 4]| {
             let meter = &mut Meter::new(crate::Budget::default());
             let mut builder = Builder::new(4);
             for (at, kind) in (0..).zip(kinds) {
                 builder.edge(at, (at + 1) % 4, kind);
             }
-            let apart = Apart {
+            let apart = NonadjacentRw {
                 graph: &builder.build(meter).unwrap(),
                 kinds: WW,
                 rw: RW,

@@ -1,7 +1,6 @@
-//! The transactions of a history with dense ids: what the inference and the graph work with.
+//! Assigns dense ids to the transactions and keys of a history, for use by the inference and the graph.
 //!
-//! Nothing is copied that the history holds already: keys, values and the lists that reads saw are
-//! borrowed.
+//! Keys, values and the lists returned by reads are borrowed from the history, not copied.
 
 use super::Datatype;
 use crate::history::{Operation, StructureError};
@@ -9,21 +8,21 @@ use crate::meter::{Exhausted, Meter};
 use crate::{History, Key, Mop, Op, Ret, Seen, Value};
 use rustc_hash::FxHashMap;
 
-/// A transaction's place in the order of invocations.
+/// A transaction's index in invocation order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct TxnId(pub u32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct KeyId(pub u32);
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TransactionStatus {
     Committed,
     Aborted,
-    /// Nobody knows, and nobody saw anything of it.
+    /// The outcome is indeterminate, and none of its writes was read.
     Unknown,
-    /// Its outcome was unknown, but a committed transaction read what it wrote: so it happened.
+    /// The outcome was indeterminate, but a committed transaction read one of its writes, so it took effect.
     Observed,
 }
 
@@ -33,7 +32,7 @@ pub(super) enum Action<'a> {
     ReadList(&'a [i64]),
     Write(&'a Value),
     Read(&'a Value),
-    /// A read of which nothing is known.
+    /// A read whose result is unknown.
     Unseen,
 }
 
@@ -46,30 +45,31 @@ pub(super) struct TxnStep<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Txn<'a> {
     pub operation: Operation<'a>,
-    pub fate: TransactionStatus,
+    pub status: TransactionStatus,
     first_step: u32,
     end_step: u32,
 }
 
-/// The transactions of one kind in a history.
+/// The transactions of one datatype in a history.
 #[derive(Debug)]
 pub(super) struct Transactions<'a> {
     pub all: Vec<Txn<'a>>,
     steps: Vec<TxnStep<'a>>,
     pub keys: Vec<&'a Key>,
-    /// Keys that operations outside of the kind's vocabulary change as well: nothing is inferred of them.
+    /// Whether each key is also modified by unsupported operations, such as compare-and-set. Nothing is inferred about
+    /// such keys.
     pub foreign: Vec<bool>,
-    /// Whether the history tells the order in time between processes.
+    /// Whether the history records the real-time order between processes.
     pub has_time: bool,
 }
 
-/// Why a history has no transactions to judge.
+/// The reason why the transactions of a history cannot be checked.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unfit {
+pub(super) enum CheckError {
     #[error("not a history: {0}")]
     Structure(#[from] StructureError),
     #[error(
-        "the transaction at index {index} both appends to lists and uses registers: it can be judged as neither"
+        "the transaction at index {index} uses both lists and registers, so it cannot be checked as list-append or as rw-register"
     )]
     Mixed { index: u64 },
     #[error("the history has more than {} operations or steps", u32::MAX)]
@@ -91,7 +91,7 @@ impl KeyId {
 }
 
 impl TransactionStatus {
-    /// Whether it certainly happened.
+    /// Returns whether the transaction is known to have taken effect.
     pub fn happened(self) -> bool {
         matches!(
             self,
@@ -101,12 +101,16 @@ impl TransactionStatus {
 }
 
 impl<'a> Transactions<'a> {
-    /// The transactions of `history` that are of this `kind`.
-    pub fn of(history: &'a History, kind: Datatype, meter: &mut Meter) -> Result<Self, Unfit> {
+    /// Extracts the transactions of datatype `kind` from `history`.
+    pub fn from_history(
+        history: &'a History,
+        kind: Datatype,
+        meter: &mut Meter,
+    ) -> Result<Self, CheckError> {
         meter.stage("pairing invocations with completions")?;
         meter.room::<Operation<'_>>(history.events.len() / 2 + 1)?;
         let operations = history.operations()?;
-        meter.stage("giving numbers to transactions and keys")?;
+        meter.stage("indexing transactions and keys")?;
         meter.room::<Txn<'_>>(operations.len())?;
         let mut reader = Reader {
             keys: FxHashMap::default(),
@@ -124,7 +128,7 @@ impl<'a> Transactions<'a> {
         }
         let transactions = reader.transactions;
         if transactions.steps.len() >= u32::MAX as usize {
-            return Err(Unfit::TooLong);
+            return Err(CheckError::TooLong);
         }
         meter.give_back::<Operation<'_>>(history.events.len() / 2 + 1);
         meter.room::<TxnStep<'_>>(transactions.steps.len())?;
@@ -145,7 +149,7 @@ impl<'a> Transactions<'a> {
         &self.steps[txn.first_step as usize..txn.end_step as usize]
     }
 
-    /// The place of a transaction's first step among all steps.
+    /// Returns the global index of a transaction's first step.
     pub fn first_step(&self, id: TxnId) -> usize {
         self.all[id.at()].first_step as usize
     }
@@ -155,26 +159,26 @@ impl<'a> Transactions<'a> {
     }
 
     pub fn happened(&self, id: TxnId) -> bool {
-        self.all[id.at()].fate.happened()
+        self.all[id.at()].status.happened()
     }
 
-    /// Says that a committed transaction read what `id` wrote.
+    /// Records that a committed transaction read a write of `id`.
     pub fn observe(&mut self, id: TxnId) {
-        let fate = &mut self.all[id.at()].fate;
-        if *fate == TransactionStatus::Unknown {
-            *fate = TransactionStatus::Observed;
+        let status = &mut self.all[id.at()].status;
+        if *status == TransactionStatus::Unknown {
+            *status = TransactionStatus::Observed;
         }
     }
 }
 
-/// What a transaction works on. One that only read nil may work on either.
+/// The datatypes that a transaction uses. A transaction that only read nil fits either.
 struct Uses {
     lists: bool,
     registers: bool,
 }
 
 impl Uses {
-    fn of(ops: &[Mop], seen: Option<&[Seen]>) -> Self {
+    fn new(ops: &[Mop], seen: Option<&[Seen]>) -> Self {
         let seen = seen.unwrap_or_default();
         let holds = |seen: &Seen| matches!(seen, Seen::Value(value) if *value != Value::Nil);
         Self {
@@ -193,7 +197,7 @@ impl Uses {
     }
 }
 
-/// Whether an operation counts among the transactions of a kind.
+/// Returns whether an operation counts as a transaction of the given datatype.
 pub(super) fn is_of(kind: Datatype, op: &Op, ret: Option<&Ret>) -> bool {
     match (op, kind) {
         (Op::Txn { ops }, _) => {
@@ -201,7 +205,7 @@ pub(super) fn is_of(kind: Datatype, op: &Op, ret: Option<&Ret>) -> bool {
                 Some(Ret::Txn(seen)) => Some(&**seen),
                 _ => None,
             };
-            Uses::of(ops, seen).fits(kind)
+            Uses::new(ops, seen).fits(kind)
         }
         (Op::Append { .. } | Op::List { .. }, Datatype::ListAppend) => true,
         (Op::Write { .. } | Op::Read { .. } | Op::ReadAll { .. }, Datatype::RwRegister) => true,
@@ -230,7 +234,7 @@ impl<'a> Reader<'a> {
         self.transactions.steps.push(TxnStep { key, action });
     }
 
-    fn read(&mut self, operation: Operation<'a>, kind: Datatype) -> Result<(), Unfit> {
+    fn read(&mut self, operation: Operation<'a>, kind: Datatype) -> Result<(), CheckError> {
         let first_step = self.transactions.steps.len();
         let lists = matches!(kind, Datatype::ListAppend);
         match operation.op() {
@@ -239,10 +243,10 @@ impl<'a> Reader<'a> {
                     Some(Ret::Txn(seen)) => Some(&**seen),
                     _ => None,
                 };
-                let uses = Uses::of(ops, seen);
+                let uses = Uses::new(ops, seen);
                 if uses.lists && uses.registers {
                     let index = operation.invocation.index;
-                    return Err(Unfit::Mixed { index });
+                    return Err(CheckError::Mixed { index });
                 }
                 if !uses.fits(kind) {
                     return Ok(());
@@ -292,7 +296,7 @@ impl<'a> Reader<'a> {
             }
             _ => return Ok(()),
         }
-        let fate = if operation.is_ok() {
+        let status = if operation.is_ok() {
             TransactionStatus::Committed
         } else if operation.is_unknown() {
             TransactionStatus::Unknown
@@ -301,7 +305,7 @@ impl<'a> Reader<'a> {
         };
         self.transactions.all.push(Txn {
             operation,
-            fate,
+            status,
             first_step: first_step as u32,
             end_step: self.transactions.steps.len() as u32,
         });

@@ -1,26 +1,25 @@
-//! Judges transactions of lists (`list-append`) and of registers (`rw-register`) by their dependencies.
+//! Checks list (`list-append`) and register (`rw-register`) transactions by analyzing their dependencies.
 //!
-//! After Elle (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental
-//! Observations", VLDB 2020) and Adya ("Weak Consistency: A Generalized Theory and Optimistic
-//! Implementations for Distributed Transactions", 1999): the values that transactions read tell which
-//! versions of which objects they saw, the versions tell which transactions depend on which, and a cycle
-//! of dependencies is an anomaly that some models forbid.
+//! The approach follows Elle (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental
+//! Observations", VLDB 2020) and Adya ("Weak Consistency: A Generalized Theory and Optimistic Implementations for
+//! Distributed Transactions", 1999). The values that transactions read identify object versions, the versions imply
+//! dependencies between transactions, and a dependency cycle is an anomaly that some models forbid.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | `intern` | the transactions of a history with dense numbers |
-//! | `infer` | versions, anomalies that show without a cycle, dependencies; also those of time |
-//! | `graph` | the graph of dependencies |
-//! | `search` | cycles, named by what they are made of |
-//! | [`anomalies`](Name), [`models`](Isolation) | the names, and which model forbids what |
-//! | `order` | whether an order of the versions is allowed, where dependencies leave that open |
-//! | `commit_order` | the weak levels with sessions, which need no search |
-//! | [`witness`](Anomaly) | an anomaly in words |
-//! | `findings` | what was found, and the verdict on it |
-//! | [`verify`] | checks a witness against the history, on its own |
+//! | `intern` | assigns dense ids to transactions and keys |
+//! | `infer` | infers versions and dependencies, and detects the anomalies that are not cycles |
+//! | `graph` | the dependency graph |
+//! | `search` | finds and classifies cycles |
+//! | [`anomalies`](Name), [`models`](Isolation) | the names of anomalies, and the models that forbid them |
+//! | `order` | searches for an allowed version order when the dependencies do not decide the result |
+//! | `commit_order` | checks the weak levels with sessions, which need no search |
+//! | [`witness`](Anomaly) | describes an anomaly |
+//! | `findings` | collects the results and builds the verdict |
+//! | [`verify`] | checks a witness against the history, independently of the inference |
 //!
-//! What is reported is certain: no order of the versions explains what was seen. What is valid is certain
-//! too: some order does. Where neither was shown within the budget, the verdict is unknown.
+//! Both verdicts are sound. Invalid means that no version order explains the reads, and valid means that some order
+//! does. If neither can be shown within the budget, the verdict is unknown.
 
 mod anomalies;
 mod commit_order;
@@ -45,29 +44,29 @@ use crate::meter::{Exhausted, Meter};
 use crate::{Budget, Checker, History, Op, Ret, Validity, Verdict};
 use findings::{Findings, Order};
 use infer::{Evidence, lists, registers};
-use intern::{Transactions, Unfit};
+use intern::{CheckError, Transactions};
 use order::{Answer, Execution, Versions};
 
-#[deprecated(note = "it is called Datatype")]
+#[deprecated(note = "renamed to `Datatype`")]
 pub type Kind = Datatype;
 
-#[deprecated(note = "it is called AnomalyStep")]
+#[deprecated(note = "renamed to `AnomalyStep`")]
 pub type Step = AnomalyStep;
 
-/// What transactions work on.
+/// The type of object that transactions operate on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Datatype {
-    /// Lists, to which transactions append distinct numbers, and which they read whole.
+    /// Lists. Transactions append distinct numbers and read whole lists.
     ListAppend,
-    /// Registers, to which transactions write distinct values.
+    /// Registers. Transactions write distinct values.
     RwRegister,
 }
 
-/// Judges transactions.
+/// Checks a history of transactions against a consistency model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transactional {
     kind: Datatype,
-    /// What the history has to satisfy.
+    /// The model that the history must satisfy.
     model: Isolation,
 }
 
@@ -81,12 +80,12 @@ impl Datatype {
 }
 
 impl Transactional {
-    /// Judges a history by a model; the strongest is [`Isolation::StrictSerializable`].
+    /// Creates a checker for a datatype and a model. The strongest model is [`Isolation::StrictSerializable`].
     pub fn new(kind: Datatype, model: Isolation) -> Self {
         Self { kind, model }
     }
 
-    /// `list-append` or `rw-register`, alone or with the name of a consistency model:
+    /// Parses `list-append` or `rw-register`, optionally followed by a consistency model, as in
     /// `list-append=snapshot-isolation`.
     pub fn by_name(name: &str) -> Option<Self> {
         let (kind, model) = match name.split_once('=') {
@@ -103,24 +102,24 @@ impl Transactional {
         history: &History,
         findings: &mut Findings,
         meter: &mut Meter,
-    ) -> Result<(), Unfit> {
-        let mut transactions = Transactions::of(history, self.kind, meter)?;
+    ) -> Result<(), CheckError> {
+        let mut transactions = Transactions::from_history(history, self.kind, meter)?;
         findings.count(&transactions);
-        let (sightings, doubts) = (&mut findings.sightings, &mut findings.doubts);
+        let (detected, ambiguities) = (&mut findings.detected, &mut findings.ambiguities);
         match self.kind {
             Datatype::ListAppend => {
-                let lists = lists::infer(&mut transactions, sightings, doubts, meter)?;
+                let lists = lists::infer(&mut transactions, detected, ambiguities, meter)?;
                 self.explore(&lists, findings, meter)?;
             }
             Datatype::RwRegister => {
-                let registers = registers::infer(&mut transactions, sightings, doubts, meter)?;
+                let registers = registers::infer(&mut transactions, detected, ambiguities, meter)?;
                 self.explore(&registers, findings, meter)?;
             }
         }
         Ok(())
     }
 
-    /// Looks for an order of the versions, and for cycles of the dependencies that are certain.
+    /// Searches for an allowed version order, and for cycles among the known dependencies.
     fn explore(
         &self,
         data: &impl Evidence,
@@ -129,7 +128,7 @@ impl Transactional {
     ) -> Result<(), Exhausted> {
         let mut versions: Option<Versions> = None;
         let mut executed: Option<Execution> = None;
-        // Of registers little is certain, and mostly time alone gives an order.
+        // Registers reveal few dependencies, but real time alone usually yields a valid order.
         if self.kind == Datatype::RwRegister && findings.is_clean() {
             let found = versions.insert(data.versions(meter)?);
             let execution = order::execute(data.transactions(), found, meter)?;
@@ -140,10 +139,10 @@ impl Transactional {
             executed = Some(execution);
         }
         findings.connect(data, meter)?;
-        if findings.culprit(self.model).is_some() || findings.doubts.count > 0 {
+        if findings.culprit(self.model).is_some() || findings.ambiguities.count > 0 {
             return Ok(());
         }
-        // Where nothing contradicts it, the certain order of lists is enough.
+        // For lists, the order given by the reads is sufficient if there are no cycles.
         if self.kind == Datatype::ListAppend && findings.found.components == 0 {
             findings.order = Order::Cycles;
             return Ok(());
@@ -179,7 +178,7 @@ impl Checker for Transactional {
         intern::is_of(self.kind, op, ret)
     }
 
-    /// It knows itself what it may rest on.
+    /// This checker omits real-time edges by itself if the history has no order between processes.
     fn compares_processes_in_time(&self) -> bool {
         false
     }

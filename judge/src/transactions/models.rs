@@ -1,14 +1,14 @@
-//! The consistency models of transactions, and which of them an anomaly excludes (Adya 1999; Bailis et
-//! al. 2013; Cerone, Bernardi and Gotsman 2015; Cerone and Gotsman 2016; Daudjee and Salem 2006).
+//! Transactional consistency models and the anomalies that they forbid (Adya 1999; Bailis et al. 2013; Cerone, Bernardi
+//! and Gotsman 2015; Cerone and Gotsman 2016; Daudjee and Salem 2006).
 //!
-//! A model is told by what it forbids *besides* what the models below it forbid.
+//! Each model is defined by the anomalies that it forbids *in addition to* those forbidden by the weaker models.
 
 use super::anomalies::{Name, Scope, Shape};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// A promise about what transactions see of one another.
+/// A transactional consistency model (isolation level).
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -59,7 +59,7 @@ const fn realtime(shape: Shape) -> Name {
 
 use Isolation::*;
 
-/// A model, its name, the models directly below it, and the anomalies that it forbids besides theirs.
+/// A model, its name, the next weaker models, and the additional anomalies that it forbids.
 type Row = (
     Isolation,
     &'static str,
@@ -187,13 +187,13 @@ const TABLE: &[Row] = &[
 ];
 
 impl Isolation {
-    /// Every model; a model comes after those that it implies.
+    /// Returns all models. Each model comes after the models that it implies.
     pub fn all() -> impl Iterator<Item = Isolation> {
         TABLE.iter().map(|(model, ..)| *model)
     }
 
     fn row(self) -> &'static Row {
-        // The table is in the order of the enumeration, as a test says.
+        // The table is in the same order as the enum, which a test verifies.
         &TABLE[self as usize]
     }
 
@@ -201,43 +201,43 @@ impl Isolation {
         self.row().1
     }
 
-    /// Whether every history of this model is one of `weaker`.
+    /// Returns whether every history that satisfies this model also satisfies `weaker`.
     pub fn implies(self, weaker: Isolation) -> bool {
         self == weaker || self.row().2.iter().any(|below| below.implies(weaker))
     }
 
-    /// Whether a history with this anomaly is none of this model.
+    /// Returns whether a history with this anomaly violates this model.
     pub fn forbids(self, anomaly: Name) -> bool {
         let (_, _, below, forbidden) = self.row();
         forbidden.iter().any(|name| anomaly.implies(*name))
             || below.iter().any(|model| model.forbids(anomaly))
     }
 
-    /// Every model that histories with these anomalies break.
+    /// Returns all models that a history with these anomalies violates.
     pub fn excluded_by(anomalies: &[Name]) -> Vec<Isolation> {
         Self::all()
             .filter(|model| anomalies.iter().any(|anomaly| model.forbids(*anomaly)))
             .collect()
     }
 
-    /// Those of `models` that imply no other of them.
+    /// Returns the elements of `models` that imply no other element.
     pub fn weakest(models: &[Isolation]) -> Vec<Isolation> {
-        let is_least = |model: &Isolation| {
+        let is_weakest = |model: &Isolation| {
             !models
                 .iter()
                 .any(|other| other != model && model.implies(*other))
         };
-        models.iter().copied().filter(is_least).collect()
+        models.iter().copied().filter(is_weakest).collect()
     }
 
-    /// Those of `models` that no other of them implies.
+    /// Returns the elements of `models` that no other element implies.
     pub fn strongest(models: &[Isolation]) -> Vec<Isolation> {
-        let is_greatest = |model: &Isolation| {
+        let is_strongest = |model: &Isolation| {
             !models
                 .iter()
                 .any(|other| other != model && other.implies(*model))
         };
-        models.iter().copied().filter(is_greatest).collect()
+        models.iter().copied().filter(is_strongest).collect()
     }
 }
 
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_in_the_order_of_the_enumeration_and_reads_back() {
+    fn the_table_matches_the_enum_order_and_names_round_trip() {
         for (at, model) in Isolation::all().enumerate() {
             assert_eq!(model as usize, at);
             assert_eq!(model.name().parse(), Ok(model));
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn strict_serializability_is_above_all() {
+    fn strict_serializability_implies_every_model() {
         for model in Isolation::all() {
             assert!(StrictSerializable.implies(model));
             for anomaly in Name::all().filter(|anomaly| model.forbids(*anomaly)) {
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn anomalies_part_the_models() {
+    fn anomalies_separate_the_models() {
         assert_eq!(boundary(&[]), (vec![], vec!["strict-serializable"]));
         assert_eq!(
             boundary(&["G2-item"]),

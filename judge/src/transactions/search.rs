@@ -1,44 +1,45 @@
-//! Looks for cycles of dependencies, from the gravest to the mildest.
+//! Searches for dependency cycles, from the most to the least severe.
 //!
-//! Strongly connected components say at once whether there is any cycle; usually there is none and
-//! nothing else is done. Where there are some, a cycle through a certain edge is the shortest path back
-//! from its end to its beginning: over ww for G0, over ww and wr for G1c and G-single, over a graph in
-//! which no rw follows another for G-nonadjacent, over everything for G2-item. Except for G-single such
-//! a path exists whenever both ends are in one component. Every cycle is named by what it is made of.
+//! The strongly connected components show whether there is any cycle. Usually there is none, and the search ends there.
+//! Otherwise, a cycle through a given edge is found as the shortest path from the edge's target back to its source. The
+//! path may use ww edges for G0, ww and wr edges for G1c and G-single, any edges without two adjacent rw for
+//! G-nonadjacent, and any edges for G2-item. Except for G-single, such a path exists whenever both ends are in the same
+//! component. Each cycle is classified by the kinds of its edges.
 
 use super::anomalies::{Name, Scope, Shape};
 use super::graph::{
-    Apart, Graph, Kinds, LATE_RW, Node, PROCESS, REALTIME, RW, Restricted, VIA, WR, WW,
+    Graph, Kinds, LATE_RW, Node, NonadjacentRw, PROCESS, REALTIME, RW, Restricted, VIA, WR, WW,
 };
 use super::intern::TxnId;
 use crate::graph::{Components, Path, Paths, components};
 use crate::meter::{Exhausted, Meter};
 use std::collections::{BTreeMap, HashSet};
 
-/// Each transaction with the kind of its dependency to the next, the last leading to the first.
+/// The transactions of a cycle, each with the kind of its edge to the next. The last one leads back to the first.
 pub(super) type Cycle = Vec<(TxnId, Kinds)>;
 
-/// So many cycles of each name are given.
+/// Maximum number of cycles to report for each anomaly.
 const SHOWN_PER_NAME: usize = 4;
 
-/// The work for one name ends when so many edges were followed since ...
-const FOLLOWED_MAX: usize = 100_000_000;
-/// ... or, once a cycle is known, in the hope of a shorter one.
-const FOLLOWED_FOR_SHORTER: usize = 2_000_000;
+/// Maximum number of edges to traverse in the search for one anomaly.
+const MAX_TRAVERSED: usize = 100_000_000;
+/// The lower limit that applies once a cycle is known and the search only looks for a shorter one.
+const MAX_TRAVERSED_FOR_SHORTER: usize = 2_000_000;
 
-/// What the search found.
+/// The results of the cycle search.
 #[derive(Debug, Default)]
 pub(super) struct Cycles {
-    /// By name, the shortest first.
+    /// The cycles of each anomaly, shortest first.
     pub cycles: BTreeMap<Name, Vec<Cycle>>,
-    /// Components of more than one transaction, and how many nodes the greatest has.
+    /// Number of strongly connected components with more than one node.
     pub components: usize,
-    pub greatest: u32,
-    /// Anomalies that were looked for in part.
-    pub partly: Vec<Name>,
+    /// Number of nodes in the largest component.
+    pub largest: u32,
+    /// The anomalies whose search reached the work limit without finding a cycle.
+    pub incomplete: Vec<Name>,
 }
 
-/// Looks for cycles; what was found before the budget ran out stays in `found`.
+/// Searches for cycles. If the budget runs out, `found` keeps the results so far.
 pub(super) fn search(graph: Graph, found: &mut Cycles, meter: &mut Meter) -> Result<(), Exhausted> {
     meter.stage("looking for strongly connected components")?;
     let everything = Restricted {
@@ -48,7 +49,7 @@ pub(super) fn search(graph: Graph, found: &mut Cycles, meter: &mut Meter) -> Res
     let whole = components(&everything, meter)?;
     let cyclic = || whole.sizes.iter().filter(|size| **size > 1);
     found.components = cyclic().count();
-    found.greatest = cyclic().max().copied().unwrap_or(0);
+    found.largest = cyclic().max().copied().unwrap_or(0);
     if found.components == 0 {
         return Ok(());
     }
@@ -68,14 +69,14 @@ pub(super) fn search(graph: Graph, found: &mut Cycles, meter: &mut Meter) -> Res
 
 struct CycleSearch<'g> {
     graph: &'g Graph,
-    /// The transactions that the nodes of the graph stand for.
+    /// Maps the nodes of `graph` to the original transaction ids.
     names: &'g [Node],
     paths: Paths,
     found: &'g mut Cycles,
 }
 
 impl Scope {
-    /// The kinds of edges that it adds, and those that count as rw.
+    /// Returns the edge kinds that this scope adds, and the kinds that count as rw in it.
     fn kinds(self) -> (Kinds, Kinds) {
         match self {
             Scope::Data => (0, RW),
@@ -85,7 +86,7 @@ impl Scope {
     }
 }
 
-/// What a cycle is, by its edges.
+/// Classifies a cycle by the kinds of its edges.
 pub(super) fn classify(kinds: &[Kinds]) -> Name {
     let is_rw = |kind: Kinds| kind & (RW | LATE_RW) != 0;
     let any = |mask: Kinds| kinds.iter().any(|kind| kind & mask != 0);
@@ -118,7 +119,7 @@ impl CycleSearch<'_> {
         };
         let ww = only(WW);
         let parts = components(&ww, meter)?;
-        meter.stage("looking for cycles of ww")?;
+        meter.stage("looking for G0 cycles")?;
         self.through(
             Name::Cycle(Shape::G0, scope),
             (WW, &parts),
@@ -129,7 +130,7 @@ impl CycleSearch<'_> {
         )?;
         let base = only(WW | WR);
         let parts = components(&base, meter)?;
-        meter.stage("looking for cycles of ww and wr")?;
+        meter.stage("looking for G1c cycles")?;
         self.through(
             Name::Cycle(Shape::G1c, scope),
             (WR, &parts),
@@ -140,30 +141,31 @@ impl CycleSearch<'_> {
         )?;
         let full = only(WW | WR | rw);
         let all = components(&full, meter)?;
-        meter.stage("looking for cycles with one rw")?;
+        meter.stage("looking for G-single cycles")?;
         self.through(
             Name::Cycle(Shape::GSingle, scope),
             (rw, &all),
             |paths, from, to, meter| {
-                // Paths lead to components with lesser numbers.
-                let least = parts.of[from as usize];
-                if parts.of[to as usize] < least {
+                // Components are numbered in reverse topological order, so a path never leads to a higher number.
+                let min_component = parts.of[from as usize];
+                if parts.of[to as usize] < min_component {
                     return Ok(None);
                 }
-                let allowed =
-                    |node: u32| parts.of[node as usize] >= least && all.together(node, from);
+                let allowed = |node: u32| {
+                    parts.of[node as usize] >= min_component && all.together(node, from)
+                };
                 paths.shortest(&base, to, from, allowed, meter)
             },
             meter,
         )?;
-        let apart = Apart {
+        let apart = NonadjacentRw {
             graph,
             kinds: WW | WR | more,
             rw,
         };
         let apart_parts = components(&apart, meter)?;
         let is_apart = |from: Node, to: Node| apart_parts.together(2 * from, 2 * to + 1);
-        meter.stage("looking for cycles in which no rw follows another")?;
+        meter.stage("looking for G-nonadjacent cycles")?;
         self.through(
             Name::Cycle(Shape::GNonadjacent, scope),
             (rw, &all),
@@ -178,19 +180,22 @@ impl CycleSearch<'_> {
             },
             meter,
         )?;
-        meter.stage("looking for cycles in which rw follows rw")?;
+        meter.stage("looking for G2-item cycles")?;
         self.through(
             Name::Cycle(Shape::G2Item, scope),
             (rw, &all),
-            |paths, from, to, meter| match is_apart(from, to) {
-                true => Ok(None),
-                false => paths.shortest(&full, to, from, |node| all.together(node, from), meter),
+            |paths, from, to, meter| {
+                if is_apart(from, to) {
+                    Ok(None)
+                } else {
+                    paths.shortest(&full, to, from, |node| all.together(node, from), meter)
+                }
             },
             meter,
         )
     }
 
-    /// Whether an anomaly of narrower scope that was found counts as this one.
+    /// Returns whether an anomaly already found in a narrower scope implies this one.
     fn is_implied(&self, name: Name) -> bool {
         let scope = |name| match name {
             Name::Cycle(_, scope) => Some(scope),
@@ -200,8 +205,8 @@ impl CycleSearch<'_> {
         names.any(|found| scope(*found) != scope(name) && found.implies(name))
     }
 
-    /// Looks for cycles of a name through edges of a kind within some components, with what leads back from
-    /// their ends.
+    /// Searches for cycles of class `name` through each edge of `kind` that lies within a component. `back` finds a
+    /// path from the edge's target back to its source.
     fn through(
         &mut self,
         name: Name,
@@ -213,7 +218,7 @@ impl CycleSearch<'_> {
             return Ok(());
         }
         let graph = self.graph;
-        let mut concerned: HashSet<TxnId> = HashSet::new();
+        let mut involved: HashSet<TxnId> = HashSet::new();
         let mut cycles: Vec<Cycle> = Vec::new();
         let start = self.paths.followed;
         let mut is_complete = true;
@@ -227,10 +232,10 @@ impl CycleSearch<'_> {
                     continue;
                 }
                 let followed = self.paths.followed - start;
-                if !cycles.is_empty() && followed > FOLLOWED_FOR_SHORTER {
+                if !cycles.is_empty() && followed > MAX_TRAVERSED_FOR_SHORTER {
                     break 'nodes;
                 }
-                if followed > FOLLOWED_MAX {
+                if followed > MAX_TRAVERSED {
                     is_complete = false;
                     break 'nodes;
                 }
@@ -242,12 +247,12 @@ impl CycleSearch<'_> {
                 if classify(&kinds) != name {
                     continue;
                 }
-                // Cycles that share transactions mostly tell the same story: the shortest is kept.
-                let shares = cycle.iter().any(|(id, _)| concerned.contains(id));
+                // Cycles that share transactions usually have the same cause, so keep only the shortest.
+                let shares = cycle.iter().any(|(id, _)| involved.contains(id));
                 if shares && cycles.iter().any(|other| other.len() <= cycle.len()) {
                     continue;
                 }
-                concerned.extend(cycle.iter().map(|(id, _)| *id));
+                involved.extend(cycle.iter().map(|(id, _)| *id));
                 let is_short = cycle.len() == 2;
                 cycles.push(cycle);
                 if is_short
@@ -258,7 +263,7 @@ impl CycleSearch<'_> {
             }
         }
         if !is_complete && cycles.is_empty() {
-            self.found.partly.push(name);
+            self.found.incomplete.push(name);
         }
         cycles.sort_by_key(Vec::len);
         cycles.dedup();
@@ -269,7 +274,7 @@ impl CycleSearch<'_> {
         Ok(())
     }
 
-    /// The cycle of an edge and a path back from its end, without the junctions.
+    /// Builds the cycle formed by an edge and a path back to its source, omitting junction nodes.
     fn cycle(&self, from: Node, first: Kinds, back: &[(Node, usize)]) -> Cycle {
         let name = |node: Node| TxnId(self.names[node as usize]);
         let mut cycle = vec![(name(from), first)];
@@ -307,7 +312,7 @@ mod tests {
                 3..=4 => edges.push((a, b, WR)),
                 5..=7 => edges.push((a, b, RW)),
                 8 => edges.push((a, b, LATE_RW)),
-                // Time has no cycles, and the order of a process is part of it.
+                // Real-time order is acyclic, and process order is a subset of it.
                 _ => {
                     edges.push((a.min(b), a.max(b), REALTIME));
                     if rng.random_bool(0.5) {
@@ -337,7 +342,7 @@ mod tests {
         found
     }
 
-    /// The name of every simple cycle, with the length of the shortest of that name.
+    /// Enumerates all simple cycles, and returns the shortest length for each anomaly.
     fn all_cycles(nodes: u32, edges: &Edges) -> BTreeMap<Name, usize> {
         fn extend(
             edges: &Edges,
@@ -369,12 +374,15 @@ mod tests {
     }
 
     #[test]
-    fn every_anomaly_of_a_small_graph_is_found_or_a_graver_one_and_the_witness_is_the_shortest() {
+    fn every_anomaly_of_a_small_graph_is_covered_by_a_shortest_witness() {
         for seed in 0..6_000 {
             let (nodes, edges) = random(&mut Pcg64Mcg::seed_from_u64(seed));
             let (found, all) = (found(nodes, &edges), all_cycles(nodes, &edges));
             for name in all.keys() {
-                let is_covered = found.cycles.keys().any(|graver| graver.implies(*name));
+                let is_covered = found
+                    .cycles
+                    .keys()
+                    .any(|more_severe| more_severe.implies(*name));
                 assert!(is_covered, "seed {seed}: {name} in {edges:?}: {found:?}");
             }
             for (name, cycles) in &found.cycles {
@@ -396,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn cycles_are_named_by_what_they_are_made_of() {
+    fn cycles_are_classified_by_their_edges() {
         for (kinds, name) in [
             (&[WW, WW][..], "G0"),
             (&[WW, WR], "G1c"),

@@ -1,7 +1,7 @@
-//! Checks the witness of an anomaly against the history, without what found it.
+//! Verifies the witness of an anomaly against the history, independently of the code that found it.
 //!
-//! Every step of a cycle has to follow from a few events by itself: nothing is inferred in advance, so
-//! an error of the inference can't hide here. It takes time in proportion to the history for each step.
+//! Each step of a cycle must follow directly from a few events. Nothing is inferred in advance, so a bug in the
+//! inference cannot go unnoticed here. Each step takes time linear in the size of the history.
 
 use super::anomalies::{Name, Scope, Shape};
 use super::findings::special_cases;
@@ -11,48 +11,50 @@ use crate::history::{Operation, StructureError};
 use crate::{History, Key, Mop, Op, Ret, Seen, Value};
 use std::collections::HashMap;
 
-/// Why a witness does not show what it claims.
+/// The reason why a witness does not prove its anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refuted {
     #[error("not a history: {0}")]
     Structure(#[from] StructureError),
     #[error("the witness has no steps")]
     Empty,
-    #[error("{0} steps of the cycle are left out")]
+    #[error("the witness omits {0} of the cycle's steps")]
     Shortened(usize),
     #[error("no transaction was invoked at index {0}")]
     NoTransaction(u64),
-    #[error("the transaction at index {0} failed, or nothing shows that it happened")]
+    #[error("the transaction at index {0} failed, or there is no evidence that it took effect")]
     DidNotHappen(u64),
     #[error("step {step} of the cycle has no edge")]
     NoEdge { step: usize },
-    #[error("nothing shows that the transaction at index {from} precedes that at {to} by {kind}")]
+    #[error(
+        "there is no {kind} dependency from the transaction at index {from} to the one at index {to}"
+    )]
     NoDependency { from: u64, to: u64, kind: EdgeKind },
-    #[error("the cycle is none of {name}: it is {is}")]
+    #[error("the cycle is {is}, not {name}")]
     Misnamed { name: Name, is: Name },
-    #[error("{0} is not shown by a cycle, and is not checked here")]
+    #[error("{0} is not a dependency cycle, so it cannot be verified here")]
     NotACycle(Name),
 }
 
-/// A step of a transaction with what it saw.
+/// A step of a transaction, including the result if it is a read.
 #[derive(Clone, Copy, Debug)]
-enum Did<'a> {
+enum Access<'a> {
     Read(&'a [i64]),
     Append(i64),
     Get(&'a Value),
     Set(&'a Value),
 }
 
-struct Case<'o, 'a> {
+struct Verifier<'o, 'a> {
     kind: Datatype,
     operations: &'o [Operation<'a>],
     by_index: HashMap<u64, usize>,
 }
 
-/// Checks that every step of a cycle is a dependency, and that the cycle is what its name says.
+/// Verifies that every step of a cycle is a dependency, and that the cycle matches its name.
 ///
-/// A dependency that nothing shows by itself comes with what it follows from ([`AnomalyStep::because`]): then that is
-/// checked in the same way. Whatever the order of the versions is, one of all these cycles is there.
+/// A dependency without direct evidence comes with its derivation ([`AnomalyStep::because`]), which is verified in the
+/// same way. Every version order then contains at least one of these cycles.
 pub fn verify(history: &History, kind: Datatype, anomaly: &Anomaly) -> Result<(), Refuted> {
     let is_cycle = anomaly.steps.iter().any(|step| step.edge.is_some());
     if !is_cycle && !matches!(anomaly.name, Name::Cycle(..)) {
@@ -62,7 +64,7 @@ pub fn verify(history: &History, kind: Datatype, anomaly: &Anomaly) -> Result<()
         return Err(Refuted::Shortened(anomaly.left_out));
     }
     for cycle in look_up(&history.operations()?, kind, &anomaly.steps)? {
-        // It may be graver than its name says, where an edge needs less than it was said to.
+        // The cycle may be more severe than its name, if an edge holds in a narrower scope than claimed.
         if !is_a(&cycle, anomaly.name) {
             return Err(Refuted::Misnamed {
                 name: anomaly.name,
@@ -73,37 +75,39 @@ pub fn verify(history: &History, kind: Datatype, anomaly: &Anomaly) -> Result<()
     Ok(())
 }
 
-/// The dependencies of a cycle, as they are found in the operations, with what each rests on. Behind those of other cycles:
-/// one of these would be there if a derived dependency were not.
+/// Verifies the dependencies of a cycle against the operations, and returns the kind and scope of each.
+///
+/// The main cycle comes last. Before it come the cycles that would exist if one of its derived dependencies did not
+/// hold.
 pub(crate) fn look_up(
     operations: &[Operation<'_>],
     kind: Datatype,
     steps: &[AnomalyStep],
 ) -> Result<Vec<Edges>, Refuted> {
     let indices = operations.iter().map(|one| one.invocation.index);
-    let case = Case {
+    let verifier = Verifier {
         kind,
         operations,
         by_index: indices.zip(0..).collect(),
     };
     let mut cycles = Vec::new();
-    let cycle = case.edges(steps, false, &Supposed::new(), &mut cycles)?;
+    let cycle = verifier.edges(steps, false, &Assumptions::new(), &mut cycles)?;
     cycles.push(cycle);
     Ok(cycles)
 }
 
 pub(crate) type Edges = Vec<(EdgeKind, Scope)>;
 
-/// What is taken to be true while its consequences are looked at: that one transaction precedes another in this
-/// way, by the positions of their invocations.
-type Supposed = Vec<(usize, usize, EdgeKind)>;
+/// The dependencies assumed while verifying a derivation, as (from, to, kind). Transactions are identified by the
+/// positions of their invocations.
+type Assumptions = Vec<(usize, usize, EdgeKind)>;
 
-/// Whether a cycle of such edges is this anomaly, or a graver one.
+/// Returns whether a cycle with these edges is the given anomaly or a more severe one.
 pub(crate) fn is_a(edges: &Edges, anomaly: Name) -> bool {
     let is = name(edges);
-    let grave = Name::Cycle(Shape::G1c, Scope::Data);
+    let severe = Name::Cycle(Shape::G1c, Scope::Data);
     if matches!(anomaly, Name::Cycle(..)) {
-        // Whoever forbids one rw forbids none.
+        // A model that forbids cycles with rw edges also forbids cycles without them.
         let has_rw = |name| !matches!(name, Name::Cycle(Shape::G0 | Shape::G1c, _));
         return is.implies(anomaly)
             || (!has_rw(is) && has_rw(anomaly) && scope_of(is) <= scope_of(anomaly));
@@ -118,15 +122,15 @@ pub(crate) fn is_a(edges: &Edges, anomaly: Name) -> bool {
             EdgeKind::Realtime => REALTIME,
         })
         .collect();
-    // Which of two reads came first in its transaction is not looked at.
+    // The order of the reads within a transaction is not verified.
     let anomaly = match anomaly {
         Name::ObservedTransactionVanishes => Name::FracturedRead,
         other => other,
     };
-    is.implies(grave)
+    is.implies(severe)
         || special_cases(&kinds)
             .iter()
-            .any(|case| case.implies(anomaly))
+            .any(|verifier| verifier.implies(anomaly))
 }
 
 fn scope_of(name: Name) -> Option<Scope> {
@@ -136,7 +140,7 @@ fn scope_of(name: Name) -> Option<Scope> {
     }
 }
 
-/// The name of a cycle of such edges.
+/// Classifies a cycle by its edges.
 pub(crate) fn name(edges: &Edges) -> Name {
     let scope = edges.iter().map(|(_, scope)| *scope).max();
     let rw: Vec<bool> = edges
@@ -154,13 +158,13 @@ pub(crate) fn name(edges: &Edges) -> Name {
     Name::Cycle(shape, scope.unwrap_or(Scope::Data))
 }
 
-impl<'o, 'a> Case<'o, 'a> {
-    /// The dependencies from each step to the next, and from the last to the first unless it is a path.
+impl<'o, 'a> Verifier<'o, 'a> {
+    /// Verifies the dependency from each step to the next, and from the last to the first unless `is_path` is set.
     fn edges(
         &self,
         steps: &[AnomalyStep],
         is_path: bool,
-        supposed: &Supposed,
+        assumed: &Assumptions,
         cycles: &mut Vec<Edges>,
     ) -> Result<Edges, Refuted> {
         if steps.is_empty() {
@@ -172,14 +176,15 @@ impl<'o, 'a> Case<'o, 'a> {
             let next = &steps[(at + 1) % steps.len()];
             let edge = step.edge.ok_or(Refuted::NoEdge { step: at })?;
             let (from, to) = (self.find(step.index)?, self.find(next.index)?);
-            let is_supposed = supposed.contains(&(from.invoked_at, to.invoked_at, edge));
-            let scope = match from.invoked_at != to.invoked_at {
-                true if is_supposed => Some(Scope::Data),
-                true if !step.because.is_empty() => {
-                    self.derived((from, to, edge), &step.because, supposed, cycles)?
-                }
-                true => self.scope(from, to, edge),
-                false => None,
+            let is_assumed = assumed.contains(&(from.invoked_at, to.invoked_at, edge));
+            let scope = if from.invoked_at == to.invoked_at {
+                None
+            } else if is_assumed {
+                Some(Scope::Data)
+            } else if !step.because.is_empty() {
+                self.derived((from, to, edge), &step.because, assumed, cycles)?
+            } else {
+                self.scope(from, to, edge)
             };
             let scope = scope.ok_or(Refuted::NoDependency {
                 from: step.index,
@@ -191,12 +196,12 @@ impl<'o, 'a> Case<'o, 'a> {
         Ok(edges)
     }
 
-    /// A dependency that follows from a path, or from the cycle that there would be without it.
+    /// Verifies a dependency that follows from a path, or from the cycle that would exist without it.
     fn derived(
         &self,
         (from, to, kind): (&Operation<'a>, &Operation<'a>, EdgeKind),
         because: &[AnomalyStep],
-        supposed: &Supposed,
+        assumed: &Assumptions,
         cycles: &mut Vec<Edges>,
     ) -> Result<Option<Scope>, Refuted> {
         let ends = because.first().zip(because.last());
@@ -204,7 +209,7 @@ impl<'o, 'a> Case<'o, 'a> {
         let mut opposite = self.opposite(from, to, kind);
         let is_cycle = last.edge.is_some();
         let (first, last) = (self.find(first.index)?, self.find(last.index)?);
-        // Whoever closes the path to a cycle.
+        // Determine the edge that closes the path into a cycle.
         let closing = match kind {
             _ if is_cycle => None,
             EdgeKind::Ww if self.overwrites(last, to, from) => Some((last, from, EdgeKind::Rw)),
@@ -220,7 +225,7 @@ impl<'o, 'a> Case<'o, 'a> {
                 return Ok(None);
             }
         }
-        opposite.extend(supposed);
+        opposite.extend(assumed);
         let mut edges = self.edges(because, !is_cycle, &opposite, cycles)?;
         edges.extend(closing.map(|(_, _, edge)| (edge, Scope::Data)));
         let scope = edges.iter().map(|(_, scope)| *scope).max();
@@ -228,13 +233,12 @@ impl<'o, 'a> Case<'o, 'a> {
         Ok(scope)
     }
 
-    /// What would be so if the version of one were not older than that of the other, or if one had not read before
-    /// the other wrote.
-    fn opposite(&self, from: &Operation<'a>, to: &Operation<'a>, kind: EdgeKind) -> Supposed {
+    /// Returns the dependencies that would hold if the given ww or rw dependency did not.
+    fn opposite(&self, from: &Operation<'a>, to: &Operation<'a>, kind: EdgeKind) -> Assumptions {
         let (first, second) = (from.invoked_at, to.invoked_at);
         let share = |one: &Operation<'a>, other: &Operation<'a>| {
-            let other = sets(other);
-            sets(one).iter().any(|key| other.contains(key))
+            let other = written_keys(other);
+            written_keys(one).iter().any(|key| other.contains(key))
         };
         let all = self.operations.iter();
         match kind {
@@ -247,18 +251,18 @@ impl<'o, 'a> Case<'o, 'a> {
                 .filter(|source| self.overwrites(from, source, to))
                 .map(|source| (second, source.invoked_at, EdgeKind::Ww))
                 .collect(),
-            _ => Supposed::new(),
+            _ => Assumptions::new(),
         }
     }
 
-    /// Whether `reader` read something of `source` where `writer` wrote, too.
+    /// Returns whether `reader` read a version from `source` of an object that `writer` also wrote.
     fn overwrites(
         &self,
         reader: &Operation<'a>,
         source: &Operation<'a>,
         writer: &Operation<'a>,
     ) -> bool {
-        let keys = sets(writer);
+        let keys = written_keys(writer);
         let are_distinct = writer.invoked_at != reader.invoked_at
             && writer.invoked_at != source.invoked_at
             && source.invoked_at != reader.invoked_at;
@@ -270,22 +274,22 @@ impl<'o, 'a> Case<'o, 'a> {
                 .any(|key| keys.contains(key))
     }
 
-    /// The objects of which one read the version that the other had left.
+    /// Returns the objects for which `to` read the version that `from` wrote.
     fn last_read_from(&self, from: &Operation<'a>, to: &Operation<'a>) -> Vec<&'a Key> {
-        let own = did(to);
+        let own = accesses(to);
         let is_last = |key: &Key, list: &[i64]| {
             let mut others = list.iter().rev().filter(|value| {
                 let is_own = |append| append == **value;
                 !appends(&own, key).any(is_own)
             });
             let last = others.next();
-            last.is_some_and(|last| appends(&did(from), key).any(|append| append == *last))
+            last.is_some_and(|last| appends(&accesses(from), key).any(|append| append == *last))
         };
         let mut keys = self.read_from(from, to);
         keys.retain(|key| {
-            own.iter().any(|(of, read)| match read {
-                Did::Read(list) => of == key && is_last(key, list),
-                Did::Get(_) => of == key,
+            own.iter().any(|(other_key, read)| match read {
+                Access::Read(list) => other_key == key && is_last(key, list),
+                Access::Get(_) => other_key == key,
                 _ => false,
             })
         });
@@ -303,7 +307,7 @@ impl<'o, 'a> Case<'o, 'a> {
             .ok_or(Refuted::DidNotHappen(index))
     }
 
-    /// Whether one transaction certainly precedes the other in this way, and what that rests on.
+    /// Returns the scope in which the dependency has direct evidence, or `None` if it has none.
     fn scope(&self, from: &Operation<'a>, to: &Operation<'a>, kind: EdgeKind) -> Option<Scope> {
         let is_earlier = from.is_ok() && from.completed_at.is_some_and(|at| at < to.invoked_at);
         match kind {
@@ -331,57 +335,60 @@ impl<'o, 'a> Case<'o, 'a> {
         !self.read_from(from, to).is_empty()
     }
 
-    /// The objects in which one saw something of the other.
+    /// Returns the objects in which `to` observed a write of `from`.
     fn read_from(&self, from: &Operation<'a>, to: &Operation<'a>) -> Vec<&'a Key> {
-        let written = did(from);
-        let shows = |(key, read): &(&'a Key, Did<'a>)| {
+        let written = accesses(from);
+        let shows = |(key, read): &(&'a Key, Access<'a>)| {
             match read {
-            Did::Read(list) => written.iter().any(|(of, write)| {
-                matches!(write, Did::Append(value) if of == key && list.contains(value))
+            Access::Read(list) => written.iter().any(|(other_key, write)| {
+                matches!(write, Access::Append(value) if other_key == key && list.contains(value))
             }),
-            Did::Get(value) => written.iter().any(|(of, write)| {
-                let is_set = matches!(write, Did::Set(set) if of == key && set == value);
+            Access::Get(value) => written.iter().any(|(other_key, write)| {
+                let is_set = matches!(write, Access::Set(set) if other_key == key && set == value);
                 is_set && self.is_only_writer(from, key, value)
             }),
             _ => false,
         }
         };
-        let reads = did(to).into_iter();
+        let reads = accesses(to).into_iter();
         reads.filter(shows).map(|(key, _)| key).collect()
     }
 
-    /// Lists only grow: whatever a read shows came before what it shows later or not at all.
+    /// Lists only grow, so an element of a read precedes both the later elements and all appends that the read lacks.
     fn is_ww(&self, from: &Operation<'a>, to: &Operation<'a>) -> bool {
-        let (first, second) = (did(from), did(to));
+        let (first, second) = (accesses(from), accesses(to));
         let reads = self.operations.iter().filter(|operation| operation.is_ok());
-        reads.flat_map(did).any(|(key, read)| {
-            let Did::Read(list) = read else {
+        reads.flat_map(accesses).any(|(key, read)| {
+            let Access::Read(list) = read else {
                 return false;
             };
-            let place = |value: i64| list.iter().position(|element| *element == value);
+            let position_of = |value: i64| list.iter().position(|element| *element == value);
             appends(&first, key).any(|a| {
-                place(a)
-                    .is_some_and(|a| appends(&second, key).any(|b| place(b).is_none_or(|b| a < b)))
+                position_of(a).is_some_and(|a| {
+                    appends(&second, key).any(|b| position_of(b).is_none_or(|b| a < b))
+                })
             })
         })
     }
 
     fn is_rw_of_lists(&self, from: &Operation<'a>, to: &Operation<'a>) -> bool {
-        let second = did(to);
-        did(from).iter().any(|(key, read)| match read {
-            Did::Read(list) => appends(&second, key).any(|value| !list.contains(&value)),
+        let second = accesses(to);
+        accesses(from).iter().any(|(key, read)| match read {
+            Access::Read(list) => appends(&second, key).any(|value| !list.contains(&value)),
             _ => false,
         })
     }
 
     fn rw_of_registers(&self, from: &Operation<'a>, to: &Operation<'a>) -> Option<Scope> {
-        let second = did(to);
-        let scopes = did(from).into_iter().filter_map(|(key, read)| {
-            let Did::Get(value) = read else {
+        let second = accesses(to);
+        let scopes = accesses(from).into_iter().filter_map(|(key, read)| {
+            let Access::Get(value) = read else {
                 return None;
             };
-            let sets = |(of, did): &(&Key, Did<'_>)| *of == key && matches!(did, Did::Set(_));
-            let set_at = second.iter().position(sets)?;
+            let written_keys = |(other_key, accesses): &(&Key, Access<'_>)| {
+                *other_key == key && matches!(accesses, Access::Set(_))
+            };
+            let set_at = second.iter().position(written_keys)?;
             let writers = self.writers(key, value);
             if *value == Value::Nil {
                 return writers.is_empty().then_some(Scope::Data);
@@ -389,9 +396,9 @@ impl<'o, 'a> Case<'o, 'a> {
             let [writer] = writers[..] else {
                 return None;
             };
-            let read_too = second[..set_at]
-                .iter()
-                .any(|(of, did)| *of == key && matches!(did, Did::Get(got) if *got == value));
+            let read_too = second[..set_at].iter().any(|(other_key, accesses)| {
+                *other_key == key && matches!(accesses, Access::Get(got) if *got == value)
+            });
             if read_too {
                 return Some(Scope::Data);
             }
@@ -401,14 +408,14 @@ impl<'o, 'a> Case<'o, 'a> {
         scopes.min()
     }
 
-    /// Those who wrote a value, unless they failed.
+    /// Returns the transactions that wrote a value, excluding those that failed.
     fn writers(&self, key: &Key, value: &Value) -> Vec<&Operation<'a>> {
         let all = self.operations.iter();
         all.filter(|operation| operation.failure().is_none())
             .filter(|operation| {
-                did(operation)
-                    .iter()
-                    .any(|(of, did)| *of == key && matches!(did, Did::Set(set) if *set == value))
+                accesses(operation).iter().any(|(other_key, accesses)| {
+                    *other_key == key && matches!(accesses, Access::Set(set) if *set == value)
+                })
             })
             .collect()
     }
@@ -419,36 +426,38 @@ impl<'o, 'a> Case<'o, 'a> {
     }
 }
 
-/// The objects that a transaction writes.
-fn sets<'a>(operation: &Operation<'a>) -> Vec<&'a Key> {
-    let writes = did(operation).into_iter();
+/// Returns the objects that a transaction writes.
+fn written_keys<'a>(operation: &Operation<'a>) -> Vec<&'a Key> {
+    let writes = accesses(operation).into_iter();
     writes
-        .filter(|(_, did)| matches!(did, Did::Set(_) | Did::Append(_)))
+        .filter(|(_, accesses)| matches!(accesses, Access::Set(_) | Access::Append(_)))
         .map(|(key, _)| key)
         .collect()
 }
 
 fn appends<'s, 'a>(
-    steps: &'s [(&'a Key, Did<'a>)],
+    steps: &'s [(&'a Key, Access<'a>)],
     key: &'s Key,
 ) -> impl Iterator<Item = i64> + 's {
-    steps.iter().filter_map(move |(of, did)| match did {
-        Did::Append(value) if *of == key => Some(*value),
-        _ => None,
-    })
+    steps
+        .iter()
+        .filter_map(move |(other_key, accesses)| match accesses {
+            Access::Append(value) if *other_key == key => Some(*value),
+            _ => None,
+        })
 }
 
-/// The steps of a transaction; reads only where their result is known.
-fn did<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, Did<'a>)> {
+/// Returns the steps of a transaction. Reads with an unknown result are omitted.
+fn accesses<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, Access<'a>)> {
     let ret = operation.ret();
     match (operation.op(), ret) {
-        (Op::Append { key, value }, _) => vec![(key, Did::Append(*value))],
-        (Op::List { key }, Some(Ret::List(list))) => vec![(key, Did::Read(list))],
-        (Op::Write { key, value }, _) => vec![(key, Did::Set(value))],
-        (Op::Read { key }, Some(Ret::Value(value))) => vec![(key, Did::Get(value))],
+        (Op::Append { key, value }, _) => vec![(key, Access::Append(*value))],
+        (Op::List { key }, Some(Ret::List(list))) => vec![(key, Access::Read(list))],
+        (Op::Write { key, value }, _) => vec![(key, Access::Set(value))],
+        (Op::Read { key }, Some(Ret::Value(value))) => vec![(key, Access::Get(value))],
         (Op::ReadAll { .. }, Some(Ret::Map(entries))) => entries
             .iter()
-            .map(|(key, value)| (key, Did::Get(value)))
+            .map(|(key, value)| (key, Access::Get(value)))
             .collect(),
         (Op::Txn { ops }, ret) => {
             let seen = match ret {
@@ -456,15 +465,15 @@ fn did<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, Did<'a>)> {
                 _ => None,
             };
             let step = |(at, op): (usize, &'a Mop)| match op {
-                Mop::Append { key, value } => vec![(key, Did::Append(*value))],
-                Mop::Write { key, value } => vec![(key, Did::Set(value))],
+                Mop::Append { key, value } => vec![(key, Access::Append(*value))],
+                Mop::Write { key, value } => vec![(key, Access::Set(value))],
                 Mop::Read { key } => match seen.map(|seen| &seen[at]) {
-                    Some(Seen::List(list)) => vec![(key, Did::Read(list))],
-                    // Nil is also an absent list.
+                    Some(Seen::List(list)) => vec![(key, Access::Read(list))],
+                    // Nil also represents an empty list.
                     Some(Seen::Value(Value::Nil)) => {
-                        vec![(key, Did::Read(&[])), (key, Did::Get(&Value::Nil))]
+                        vec![(key, Access::Read(&[])), (key, Access::Get(&Value::Nil))]
                     }
-                    Some(Seen::Value(value)) => vec![(key, Did::Get(value))],
+                    Some(Seen::Value(value)) => vec![(key, Access::Get(value))],
                     _ => Vec::new(),
                 },
             };

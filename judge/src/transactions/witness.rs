@@ -1,4 +1,4 @@
-//! Anomalies as they are reported: the transactions concerned, and a sentence for every step.
+//! Anomalies in the form in which they are reported: the transactions involved, and an explanation of each step.
 
 use super::anomalies::Name;
 use super::graph::{EdgeKind, Kinds, PROCESS, REALTIME};
@@ -11,11 +11,11 @@ use std::fmt::{self, Display};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Anomaly {
     pub name: Name,
-    /// One sentence.
+    /// A one-sentence explanation.
     pub why: String,
-    /// The transactions concerned. Those of a cycle each lead to the next, the last to the first.
+    /// The transactions involved. In a cycle, each leads to the next and the last leads to the first.
     pub steps: Vec<AnomalyStep>,
-    /// So many steps of a very long cycle are left out before its last.
+    /// Number of steps omitted before the last step of a very long cycle.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
 }
@@ -24,29 +24,28 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// A transaction of an anomaly.
+/// A transaction involved in an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnomalyStep {
-    /// The index of its invocation event; `T` with this number names the transaction in sentences.
+    /// The index of the invocation event. Explanations refer to the transaction as `T` followed by this number.
     pub index: u64,
-    /// The transaction as it was seen: `T3: r(x, [1]) append(y, 2)`.
+    /// The transaction with the results of its reads, such as `T3: r(x, [1]) append(y, 2)`.
     pub text: String,
-    /// In a cycle: the kind of its dependency to the next step.
+    /// In a cycle, the kind of the dependency from this step to the next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub edge: Option<EdgeKind>,
-    /// In a cycle: what shows that dependency.
+    /// In a cycle, the evidence for that dependency.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
-    /// Where nothing shows the dependency by itself: the path of others that it follows from, or the cycle
-    /// that there would be without it.
+    /// For a dependency without direct evidence, the path that implies it or the cycle that would exist without it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<AnomalyStep>,
 }
 
-/// A list, shortened in the middle where it is long.
+/// Formats a list, omitting the middle of a long one.
 pub(super) struct Shortened<'a>(pub &'a [i64]);
 
-/// Of a long list so many elements are shown at the beginning and at the end.
+/// Numbers of elements shown at the start and at the end of a long list.
 const SHOWN_FIRST: usize = 3;
 const SHOWN_LAST: usize = 5;
 
@@ -70,17 +69,17 @@ impl Display for Shortened<'_> {
 }
 
 impl Transactions<'_> {
-    /// The index of the invocation.
+    /// Returns the index of a transaction's invocation event.
     pub fn index(&self, id: TxnId) -> u64 {
         self.get(id).operation.invocation.index
     }
 
-    /// `T` and the index of the invocation.
+    /// Returns a transaction's name: `T` followed by the index of its invocation.
     pub fn name(&self, id: TxnId) -> String {
         format!("T{}", self.index(id))
     }
 
-    /// The transaction with what it saw.
+    /// Formats a transaction with the results of its reads.
     pub fn text(&self, id: TxnId) -> String {
         let mut text = self.name(id) + ":";
         for step in self.steps(id) {
@@ -96,9 +95,9 @@ impl Transactions<'_> {
         text
     }
 
-    /// An anomaly that shows without a cycle.
-    pub fn anomaly(&self, name: Name, concerned: &[TxnId], why: String) -> Anomaly {
-        let steps = concerned
+    /// Describes an anomaly that is not a cycle.
+    pub fn anomaly(&self, name: Name, involved: &[TxnId], why: String) -> Anomaly {
+        let steps = involved
             .iter()
             .map(|id| AnomalyStep {
                 index: self.index(*id),
@@ -116,9 +115,9 @@ impl Transactions<'_> {
         }
     }
 
-    /// A cycle of dependencies: each transaction with the kind of its dependency to the next.
+    /// Describes a dependency cycle, given each transaction with the kind of its edge to the next.
     pub fn cycle(&self, name: Name, cycle: &[(TxnId, Kinds)], data: &impl Evidence) -> Anomaly {
-        let shown = |at: &usize| *at < STEPS_SHOWN || *at + 1 == cycle.len();
+        let shown = |at: &usize| *at < MAX_STEPS || *at + 1 == cycle.len();
         let mut steps = Vec::new();
         for at in (0..cycle.len()).filter(shown) {
             let (from, kind) = cycle[at];
@@ -127,22 +126,22 @@ impl Transactions<'_> {
             steps.push(AnomalyStep {
                 index: self.index(from),
                 text: self.text(from),
-                edge: EdgeKind::of(kind),
+                edge: EdgeKind::from_mask(kind),
                 why: why.unwrap_or_default(),
                 because: Vec::new(),
             });
         }
-        let whys: Vec<&str> = steps.iter().map(|step| step.why.as_str()).collect();
+        let reasons: Vec<&str> = steps.iter().map(|step| step.why.as_str()).collect();
         Anomaly {
             name,
-            why: sentence(&whys, cycle.len()),
+            why: sentence(&reasons, cycle.len()),
             left_out: cycle.len() - steps.len(),
             steps,
         }
     }
 }
 
-/// What shows a dependency in time.
+/// Explains a process-order or real-time dependency.
 pub(super) fn timed(
     transactions: &Transactions<'_>,
     from: TxnId,
@@ -153,25 +152,31 @@ pub(super) fn timed(
     match kind {
         PROCESS => {
             let process = transactions.get(from).operation.invocation.process;
-            Some(format!("process {process} did {first} before {second}"))
+            Some(format!(
+                "process {process} executed {first} before {second}"
+            ))
         }
-        REALTIME => Some(format!("{first} was completed before {second} was invoked")),
+        REALTIME => Some(format!("{first} completed before {second} was invoked")),
         _ => None,
     }
 }
 
-/// Of a long cycle so many steps are kept, besides the last.
-const STEPS_SHOWN: usize = 500;
+/// Maximum number of a cycle's steps to keep, in addition to the last one.
+const MAX_STEPS: usize = 500;
 
-/// Of a long cycle so many reasons are told in its sentence.
-const REASONS_TOLD: usize = 4;
+/// Maximum number of a cycle's steps to include in its one-sentence explanation.
+const MAX_REASONS: usize = 4;
 
-pub(super) fn sentence(whys: &[&str], length: usize) -> String {
-    if length <= REASONS_TOLD {
-        return whys.join("; ");
+pub(super) fn sentence(reasons: &[&str], length: usize) -> String {
+    if length <= MAX_REASONS {
+        return reasons.join("; ");
     }
-    let told = whys[..REASONS_TOLD].join("; ");
-    format!("{told}; and {} steps more", length - REASONS_TOLD)
+    let shown = reasons[..MAX_REASONS].join("; ");
+    format!("{shown}; and {}", more_steps(length - MAX_REASONS))
+}
+pub(super) fn more_steps(count: usize) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} more step{plural}")
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Reads that may be old, but only so old.
+//! Checks bounded staleness: reads may be stale, but only by a given duration.
 //!
-//! A read that began at time t may show what the object held at any moment from t - d to its end. So it
-//! is a linearizable read that began at t - d: the history is judged as linearizable with the
-//! invocations of its reads moved back by d. Writes stay where they are.
+//! With bound d, a read invoked at time t may return any value that the object held between t - d and the read's
+//! completion. That is the same as a linearizable read invoked at t - d, so the history is checked for linearizability
+//! with the invocations of its reads moved back by d. Writes are unchanged.
 
 use crate::history::Operation;
 use crate::linearizability::Linearizable;
@@ -11,14 +11,14 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Op, Ret};
 use std::time::Duration;
 
-/// Linearizability with reads up to `bound` old.
+/// Checks linearizability while allowing reads to be stale by up to `bound`.
 pub struct BoundedStaleness<M> {
     bound: Duration,
     inner: Linearizable<M>,
 }
 
 impl<M: Model> BoundedStaleness<M> {
-    /// `initial` and `owns` as for [`Linearizable::new`].
+    /// Creates a checker. See [`Linearizable::new`] for `initial` and `owns`.
     pub fn new(
         bound: Duration,
         initial: M,
@@ -30,37 +30,39 @@ impl<M: Model> BoundedStaleness<M> {
         }
     }
 
-    /// The operations with their reads begun earlier, in the new order of invocations.
+    /// Moves the invocations of reads back by the bound, and sorts the operations by their new invocations.
     fn widen<'a>(&self, history: &History, operations: Vec<Operation<'a>>) -> Vec<Operation<'a>> {
         let bound = u64::try_from(self.bound.as_nanos()).unwrap_or(u64::MAX);
-        // Times as they should be: never back.
+        // Make the timestamps monotonic.
         let mut times: Vec<u64> = history.events.iter().map(|event| event.time).collect();
         for at in 1..times.len() {
             times[at] = times[at].max(times[at - 1]);
         }
-        // A moved invocation stands before the event at its new place, several in their old order.
-        let place = |operation: &Operation<'_>| match operation.op().is_read_only() {
-            true => {
+        // A moved invocation goes before the event at its new position. Ties keep their original order.
+        let sort_key = |operation: &Operation<'_>| {
+            if operation.op().is_read_only() {
                 let time = times[operation.invoked_at].saturating_sub(bound);
                 let before = times.partition_point(|other| *other < time);
                 (before, 0, operation.invoked_at)
+            } else {
+                (operation.invoked_at, 1, 0)
             }
-            false => (operation.invoked_at, 1, 0),
         };
         let invocations = operations.iter().enumerate();
-        let mut moments: Vec<((usize, u8, usize), usize, bool)> = invocations
-            .map(|(at, operation)| (place(operation), at, true))
+        let mut reordered: Vec<((usize, u8, usize), usize, bool)> = invocations
+            .map(|(at, operation)| (sort_key(operation), at, true))
             .collect();
-        moments.extend(operations.iter().enumerate().filter_map(|(at, operation)| {
+        reordered.extend(operations.iter().enumerate().filter_map(|(at, operation)| {
             let completed_at = operation.completed_at?;
             Some(((completed_at, 1, 0), at, false))
         }));
-        moments.sort_unstable();
+        reordered.sort_unstable();
         let mut widened = operations;
-        for (position, (_, at, is_invocation)) in moments.into_iter().enumerate() {
-            match is_invocation {
-                true => widened[at].invoked_at = position,
-                false => widened[at].completed_at = Some(position),
+        for (position, (_, at, is_invocation)) in reordered.into_iter().enumerate() {
+            if is_invocation {
+                widened[at].invoked_at = position
+            } else {
+                widened[at].completed_at = Some(position)
             }
         }
         widened.sort_unstable_by_key(|operation| operation.invoked_at);

@@ -1,13 +1,13 @@
-//! Promises that are weaker than linearizability, for systems that make no more.
+//! Checkers for consistency models that are weaker than linearizability.
 //!
-//! | name | what holds | where |
+//! | name | guarantee | checker |
 //! |---|---|---|
-//! | `sequential:MODEL` | all operations on an object have one order, which keeps the order of each process, if not real time | [`Sequential`] |
-//! | `bounded-staleness=DURATION:MODEL` | writes are linearizable; a read may show what was there up to so long before it began | [`BoundedStaleness`] |
+//! | `sequential:MODEL` | the operations on an object have a total order that respects process order, but not necessarily real time | [`Sequential`] |
+//! | `bounded-staleness=DURATION:MODEL` | writes are linearizable, and a read may be stale by up to `DURATION` | [`BoundedStaleness`] |
 //! | `session` | the four session guarantees: read your writes, monotonic reads, monotonic writes, writes follow reads | [`Session`] |
 //!
-//! All three judge each object by itself: what a system promises across objects is not looked at. Without
-//! `:MODEL`, objects are cas-registers.
+//! All three check each object separately, so guarantees that span objects are not checked. If `:MODEL` is omitted, it
+//! defaults to `cas-register`.
 
 mod bounded_staleness;
 mod sequential;
@@ -22,28 +22,28 @@ use crate::model::{self, Model};
 use crate::verdict::Checker;
 use std::time::Duration;
 
-/// How old a read may be where nothing else is said.
-const BOUND: Duration = Duration::from_secs(1);
+/// The default staleness bound.
+const DEFAULT_BOUND: Duration = Duration::from_secs(1);
 
-/// The checker of this name, with its arguments; `None`: there is none.
+/// Returns the checker for a name with optional arguments, or `None` if the name is not valid.
 pub fn by_name(name: &str) -> Option<Box<dyn Checker>> {
-    let (head, of) = match name.split_once(':') {
-        Some((head, of)) => (head, of),
+    let (head, model_name) = match name.split_once(':') {
+        Some((head, model_name)) => (head, model_name),
         None => (name, "cas-register"),
     };
-    let (of, of_argument) = match of.split_once('=') {
-        Some((of, argument)) => (of, Some(argument)),
-        None => (of, None),
+    let (model_name, model_argument) = match model_name.split_once('=') {
+        Some((model_name, argument)) => (model_name, Some(argument)),
+        None => (model_name, None),
     };
     let (head, argument) = match head.split_once('=') {
         Some((head, argument)) => (head, Some(argument)),
         None => (head, None),
     };
     match (head, argument) {
-        ("sequential", None) => model::with(of, of_argument, MakeSequential),
+        ("sequential", None) => model::with(model_name, model_argument, MakeSequential),
         ("bounded-staleness", argument) => {
-            let bound = argument.map_or(Some(BOUND), duration)?;
-            model::with(of, of_argument, MakeBoundedStaleness(bound))
+            let bound = argument.map_or(Some(DEFAULT_BOUND), duration)?;
+            model::with(model_name, model_argument, MakeBoundedStaleness(bound))
         }
         ("session", argument) if !name.contains(':') => {
             let guarantees = match argument {
@@ -79,7 +79,7 @@ impl model::Visitor for MakeBoundedStaleness {
     }
 }
 
-/// A whole number with its unit: `500ms`, `5s`, `1m`.
+/// Parses an integer with a unit, such as `500ms`, `5s` or `1m`.
 fn duration(text: &str) -> Option<Duration> {
     let digits = text.find(|c: char| !c.is_ascii_digit())?;
     let number: u64 = text[..digits].parse().ok()?;

@@ -1,16 +1,16 @@
-//! Sequential consistency of each object (Lamport 1979): all operations on it have one order that
-//! explains their results and keeps the order of each process. It need not keep real time: a process may
-//! see an old state for as long as it likes, if only never older than what it saw before.
+//! Checks sequential consistency of each object (Lamport 1979): its operations have a total order that explains their
+//! results and respects process order. The order need not respect real time, so a process may see a stale state
+//! indefinitely, as long as it never goes back to an older one.
 //!
-//! What is linearizable is sequentially consistent, and what breaks a session guarantee is not: so the
-//! fast ways to tell these come first. What is left is searched: a configuration is how far each
-//! process has come, which operations of unknown outcome were used, and the state; each is tried once. A
-//! read that is possible is taken at once, as it changes nothing for the others. Operations are tried
-//! in the order of their completions, for a right system is mostly nearly linearizable. Operations of
-//! unknown outcome are the last of their process; of equal ones that may be used the first is tried.
+//! A linearizable history is sequentially consistent, and a history that violates a session guarantee is not, so those
+//! two faster checks run first. Any other history is searched. A configuration consists of the progress of each
+//! process, the indeterminate operations used, and the state, and each configuration is visited once. A possible read
+//! is applied immediately, since it affects no other operation. Operations are tried in completion order, because a
+//! correct system is usually close to linearizable. An indeterminate operation is the last of its process, and among
+//! equal available ones only the first is tried.
 //!
-//! The problem is NP-complete (Gibbons and Korach 1997), more so than linearizability: nothing bounds
-//! how far processes may drift apart. The budget does.
+//! The problem is NP-complete (Gibbons and Korach 1997), and harder in practice than linearizability, because processes
+//! may drift arbitrarily far apart. Only the budget bounds the search.
 
 use super::session::Session;
 use crate::history::Operation;
@@ -23,20 +23,20 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Sequential consistency of each object by itself.
+/// Checks each object separately for sequential consistency.
 pub struct Sequential<M> {
     initial: M,
     owns: Arc<dyn Fn(&Op) -> bool + Send + Sync>,
 }
 
-/// How often the clock is read.
-const CLOCK_EVERY: u64 = 256;
+/// Number of steps between deadline checks.
+const CLOCK_INTERVAL: u64 = 256;
 
-/// Operations that a reason names.
-const NAMED_MAX: usize = 8;
+/// Maximum number of operations to mention in a verdict.
+const MAX_NAMED: usize = 8;
 
 impl<M: Model + 'static> Sequential<M> {
-    /// `initial` is the state of every object before its first operation.
+    /// Creates a checker. `initial` is the state of every object before its first operation.
     pub fn new(initial: M, owns: impl Fn(&Op) -> bool + Send + Sync + 'static) -> Self {
         Self {
             initial,
@@ -44,11 +44,16 @@ impl<M: Model + 'static> Sequential<M> {
         }
     }
 
-    /// Judges one object.
-    fn judge(&self, operations: &[Operation<'_>], deadline: Instant, memory: usize) -> Verdict {
+    /// Checks one object.
+    fn check_object(
+        &self,
+        operations: &[Operation<'_>],
+        deadline: Instant,
+        memory: usize,
+    ) -> Verdict {
         let left = deadline.saturating_duration_since(Instant::now());
         let linearizable = Linearizable::new(self.initial.clone(), |_| true);
-        // Half of the time is left for the search.
+        // Reserve half of the time for the search.
         let budget = Budget {
             time: left / 2,
             memory,
@@ -93,7 +98,7 @@ impl<M: Model + 'static> Checker for Sequential<M> {
                 continue;
             }
             any_succeeded = true;
-            let mut verdict = self.judge(operations, deadline, budget.memory);
+            let mut verdict = self.check_object(operations, deadline, budget.memory);
             if verdict.valid > worst.valid {
                 let name = object.name();
                 verdict.reason = match verdict.valid {
@@ -117,27 +122,27 @@ impl<M: Model + 'static> Checker for Sequential<M> {
     }
 }
 
-/// The operations of one object by process.
+/// The operations of one object, grouped by process.
 struct OrderSearch<'a> {
-    /// Those that happened, in the order of the process.
+    /// The successful operations of each process, in process order.
     processes: Vec<Vec<Operation<'a>>>,
-    /// Those of unknown outcome, each with the process whose operations come before it.
+    /// The indeterminate operations, each with the process whose operations must precede it.
     optional: Vec<(usize, Operation<'a>)>,
 }
 
-/// How far each process has come, then which optional operations were used, in words of 32 bits.
-type Places = Box<[u32]>;
+/// The number of operations ordered for each process, followed by a bitset of the optional operations used.
+type Progress = Box<[u32]>;
 
 struct Frame<M> {
-    places: Places,
+    cursors: Progress,
     state: M,
-    /// Next steps that are still to be tried, the best last.
+    /// The steps still to be tried, best last.
     untried: Vec<usize>,
 }
 
 impl<'a> OrderSearch<'a> {
     fn new(operations: &[Operation<'a>]) -> Self {
-        let mut places: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut cursors: BTreeMap<u64, usize> = BTreeMap::new();
         let mut search = Self {
             processes: Vec::new(),
             optional: Vec::new(),
@@ -147,7 +152,7 @@ impl<'a> OrderSearch<'a> {
                 continue;
             }
             let processes = &mut search.processes;
-            let process = *places
+            let process = *cursors
                 .entry(operation.invocation.process.0)
                 .or_insert_with(|| {
                     processes.push(Vec::new());
@@ -166,55 +171,55 @@ impl<'a> OrderSearch<'a> {
     fn run<M: Model>(&self, initial: &M, deadline: Instant, memory: usize) -> Verdict {
         let total: usize = self.processes.iter().map(Vec::len).sum();
         let words = self.processes.len() + self.optional.len().div_ceil(32);
-        let mut tried: HashSet<(Places, M)> = HashSet::new();
+        let mut tried: HashSet<(Progress, M)> = HashSet::new();
         let mut bytes = 0;
         let mut steps: u64 = 0;
-        // Most operations taken, with where that was.
-        let mut best: (usize, Option<(Places, M)>) = (0, None);
-        let mut places: Places = vec![0; words].into();
-        self.settle(&mut places, initial);
-        let untried = self.next(&places, initial);
+        // The largest number of operations ordered so far, and the configuration that reached it.
+        let mut best: (usize, Option<(Progress, M)>) = (0, None);
+        let mut cursors: Progress = vec![0; words].into();
+        self.settle(&mut cursors, initial);
+        let untried = self.next(&cursors, initial);
         let mut path = vec![Frame {
-            places,
+            cursors,
             state: initial.clone(),
             untried,
         }];
         while let Some(frame) = path.last_mut() {
-            let taken: usize = self.progress(&frame.places);
+            let taken: usize = self.progress(&frame.cursors);
             if taken == total {
                 return Verdict::valid();
             }
             if taken >= best.0 {
-                best = (taken, Some((frame.places.clone(), frame.state.clone())));
+                best = (taken, Some((frame.cursors.clone(), frame.state.clone())));
             }
             let Some(step) = frame.untried.pop() else {
                 path.pop();
                 continue;
             };
             steps += 1;
-            if steps.is_multiple_of(CLOCK_EVERY) && Instant::now() > deadline {
+            if steps.is_multiple_of(CLOCK_INTERVAL) && Instant::now() > deadline {
                 return Verdict::unknown(format!(
-                    "time ran out after {steps} steps, with {} of {total} operations in order at best",
+                    "time ran out after {steps} steps, with at most {} of {total} operations ordered",
                     best.0
                 ));
             }
-            let (mut places, state) = self.take(frame, step);
-            self.settle(&mut places, &state);
+            let (mut cursors, state) = self.take(frame, step);
+            self.settle(&mut cursors, &state);
             let size = words * size_of::<u32>() + state.memory() + 3 * size_of::<usize>();
-            let untried = self.next(&places, &state);
-            if !tried.insert((places.clone(), state.clone())) {
+            let untried = self.next(&cursors, &state);
+            if !tried.insert((cursors.clone(), state.clone())) {
                 continue;
             }
             bytes += size;
-            // The path holds as much again, at most.
+            // The path uses at most as much memory again.
             if bytes > memory / 2 {
                 return Verdict::unknown(format!(
-                    "memory ran out after {steps} steps, with {} of {total} operations in order at best",
+                    "memory ran out after {steps} steps, with at most {} of {total} operations ordered",
                     best.0
                 ));
             }
             path.push(Frame {
-                places,
+                cursors,
                 state,
                 untried,
             });
@@ -222,35 +227,36 @@ impl<'a> OrderSearch<'a> {
         self.refuted(&best)
     }
 
-    fn progress(&self, places: &[u32]) -> usize {
-        let taken = places[..self.processes.len()].iter();
-        taken.map(|place| *place as usize).sum()
+    fn progress(&self, cursors: &[u32]) -> usize {
+        let taken = cursors[..self.processes.len()].iter();
+        taken.map(|cursor| *cursor as usize).sum()
     }
 
-    fn head(&self, places: &[u32], process: usize) -> Option<&Operation<'a>> {
-        self.processes[process].get(places[process] as usize)
+    fn head(&self, cursors: &[u32], process: usize) -> Option<&Operation<'a>> {
+        self.processes[process].get(cursors[process] as usize)
     }
 
-    fn is_used(&self, places: &[u32], optional: usize) -> bool {
-        places[self.processes.len() + optional / 32] & (1 << (optional % 32)) != 0
+    fn is_used(&self, cursors: &[u32], optional: usize) -> bool {
+        cursors[self.processes.len() + optional / 32] & (1 << (optional % 32)) != 0
     }
 
-    /// Takes all reads that are possible.
-    fn settle<M: Model>(&self, places: &mut Places, state: &M) {
+    /// Applies all reads that are possible in this state.
+    fn settle<M: Model>(&self, cursors: &mut Progress, state: &M) {
         for process in 0..self.processes.len() {
-            while self.head(places, process).is_some_and(|step| {
+            while self.head(cursors, process).is_some_and(|step| {
                 step.op().is_read_only() && state.step(step.op(), step.ret()).is_some()
             }) {
-                places[process] += 1;
+                cursors[process] += 1;
             }
         }
     }
 
-    /// The possible next steps, the best last: processes by number, then optional operations.
-    fn next<M: Model>(&self, places: &Places, state: &M) -> Vec<usize> {
+    /// Returns the possible next steps, best last. A step is a process index, or the number of processes plus the index
+    /// of an optional operation.
+    fn next<M: Model>(&self, cursors: &Progress, state: &M) -> Vec<usize> {
         let mut heads: Vec<(usize, usize)> = Vec::new();
         for process in 0..self.processes.len() {
-            if let Some(step) = self.head(places, process)
+            if let Some(step) = self.head(cursors, process)
                 && state.step(step.op(), step.ret()).is_some()
             {
                 let completed_at = step.completed_at.unwrap_or(usize::MAX);
@@ -262,8 +268,8 @@ impl<'a> OrderSearch<'a> {
         let mut ops: HashSet<&Op> = HashSet::new();
         for (number, (process, step)) in self.optional.iter().enumerate() {
             let op = step.op();
-            if !self.is_used(places, number)
-                && self.head(places, *process).is_none()
+            if !self.is_used(cursors, number)
+                && self.head(cursors, *process).is_none()
                 && state.step(op, None).is_some_and(|after| after != *state)
                 && ops.insert(op)
             {
@@ -275,30 +281,32 @@ impl<'a> OrderSearch<'a> {
         next
     }
 
-    fn take<M: Model>(&self, frame: &Frame<M>, step: usize) -> (Places, M) {
-        let mut places = frame.places.clone();
+    fn take<M: Model>(&self, frame: &Frame<M>, step: usize) -> (Progress, M) {
+        let mut cursors = frame.cursors.clone();
         let taken = match step.checked_sub(self.processes.len()) {
             None => {
-                let head = self.head(&places, step).expect("a possible step is there");
-                places[step] += 1;
+                let head = self
+                    .head(&cursors, step)
+                    .expect("the process has a next operation");
+                cursors[step] += 1;
                 head
             }
             Some(number) => {
-                places[self.processes.len() + number / 32] |= 1 << (number % 32);
+                cursors[self.processes.len() + number / 32] |= 1 << (number % 32);
                 &self.optional[number].1
             }
         };
         let state = frame.state.step(taken.op(), taken.ret());
-        (places, state.expect("only possible steps are tried"))
+        (cursors, state.expect("only possible steps are tried"))
     }
 
-    /// The reason, once all orders were tried.
-    fn refuted<M: Model>(&self, best: &(usize, Option<(Places, M)>)) -> Verdict {
-        let (taken, Some((places, state))) = best else {
+    /// Builds the verdict after all orders have failed.
+    fn refuted<M: Model>(&self, best: &(usize, Option<(Progress, M)>)) -> Verdict {
+        let (taken, Some((cursors, state))) = best else {
             return Verdict::invalid("no order explains the results");
         };
-        let stuck = (0..self.processes.len()).filter_map(|process| self.head(places, process));
-        let stuck: Vec<&Operation<'_>> = stuck.take(NAMED_MAX).collect();
+        let stuck = (0..self.processes.len()).filter_map(|process| self.head(cursors, process));
+        let stuck: Vec<&Operation<'_>> = stuck.take(MAX_NAMED).collect();
         let named: Vec<String> = stuck
             .iter()
             .map(|step| {
@@ -312,7 +320,7 @@ impl<'a> OrderSearch<'a> {
             .collect();
         let indexes: Vec<u64> = stuck.iter().map(|step| step.invocation.index).collect();
         Verdict::invalid(format!(
-            "no order that keeps the order of each process explains all results; the longest takes {taken} operations to {}, and then none can follow of: {}",
+            "no order that respects process order explains all results; the longest valid prefix has length {taken} and ends in state {}, after which none of these can follow: {}",
             state.describe(),
             named.join(", ")
         ))

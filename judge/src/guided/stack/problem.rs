@@ -1,19 +1,19 @@
-//! The operations of one stack as plain numbers.
+//! The operations of one stack, with values and times interned as integers.
 
 use crate::special::{NEVER, Span};
 use crate::{Op, Ret, Value};
 use rustc_hash::FxHashMap;
 
-/// An operation that succeeded, by its position in [`Problem::operations`].
+/// An index into [`Problem::operations`].
 pub(super) type OpId = u32;
 
 /// The value of a pop that found the stack empty.
 pub(super) const EMPTY: u32 = 0;
 
-/// An operation that succeeded. Times are positions in [`Problem::events`].
+/// A successful operation. Times are indices into [`Problem::events`].
 #[derive(Clone, Copy)]
 pub(super) struct Operation {
-    /// The position among all operations of the stack.
+    /// Index among all operations of the stack.
     pub at: u32,
     pub is_push: bool,
     pub value: u32,
@@ -21,10 +21,10 @@ pub(super) struct Operation {
     pub deadline: u32,
 }
 
-/// Operations with an unknown outcome: the time from which each can take effect, and its position among all operations.
+/// Indeterminate operations, each as (earliest time at which it can take effect, index among all operations).
 pub(super) type Optional = Vec<(u32, u32)>;
 
-/// How a value is used by the operations that succeeded.
+/// How the successful operations use a value.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Uses {
     pub pushes: u32,
@@ -33,19 +33,19 @@ pub(super) struct Uses {
 
 pub(super) struct Problem {
     pub operations: Vec<Operation>,
-    /// The calls and deadlines of the operations, in the order of time.
+    /// The calls and deadlines of the operations, in time order.
     pub events: Vec<OpId>,
     /// The position of each event in the history.
     pub positions: Vec<u32>,
     pub optional_pops: Optional,
-    /// By value.
+    /// Keyed by value.
     pub optional_pushes: FxHashMap<u32, Optional>,
-    /// By value.
+    /// Indexed by value.
     pub uses: Vec<Uses>,
 }
 
 impl Problem {
-    /// Returns `None` if an operation is not one of a stack, or pushes nil.
+    /// Returns `None` if an operation is not a stack operation, or pushes nil.
     pub fn new(spans: &[Span<'_>]) -> Option<Self> {
         let mut times: Vec<(u32, OpId)> = Vec::with_capacity(2 * spans.len());
         let mut values: FxHashMap<&Value, u32> = FxHashMap::default();

@@ -1,29 +1,33 @@
 //! A local search that changes the choices of pops until the sweep has no violation (after WalkSAT; Selman, Kautz and
 //! Cohen 1994).
 //!
-//! Each attempt changes one or two pops near the elements of a violation and repeats the sweep from there. It is kept
-//! if the cost does not grow, and sometimes if it does, so a violation can move to where it is easier to resolve.
+//! Each attempt changes one or two pops near the elements of a violation and repeats the sweep from there. The change
+//! is kept if the cost does not grow, and sometimes even if it does, so that a violation can move to where it is easier
+//! to resolve.
+//!
+//! A *rescue* lets a stuck pop use indeterminate operations. A *retreat* discards the recent choices and rewinds the
+//! sweep.
 
 use super::problem::OpId;
 use super::sweep::{CHECKPOINT_INTERVAL, Choice, Rescue, Sweep, Violation};
 use crate::guided::{Effort, mix};
 
-/// Attempts with one [`Strategy`]. No single strategy resolves all violations.
+/// Number of attempts with each [`Strategy`]. No single strategy resolves all violations.
 const ATTEMPTS_PER_STRATEGY: u32 = 200;
 
-/// Attempts before it uses one of the last spare operations with an unknown outcome, which a later pop may need.
+/// Number of attempts before using one of the last spare indeterminate operations, which a later pop may need.
 const ATTEMPTS_BEFORE_RESCUE: u32 = 2_000;
 
-/// Attempts before the first retreat.
+/// Number of attempts before the first retreat.
 const ATTEMPTS_BEFORE_RETREAT: u32 = 8_000;
 
-/// Events that the first retreat goes back beyond the elements of the violations.
+/// Number of events that the first retreat rewinds before the elements of the violations.
 const RETREAT_DISTANCE: u32 = 128;
 
-/// How many of the latest rescues it reconsiders.
+/// Number of the most recent rescues that may be revised.
 const MAX_REVISED_RESCUES: usize = 8;
 
-/// Events that are drawn in search of a pop to change.
+/// Maximum number of random events to sample when looking for a pop to change.
 const MAX_DRAWS: usize = 64;
 
 #[derive(Clone, Copy, Default)]
@@ -31,7 +35,7 @@ struct Strategy {
     /// Up to this cost, one in `worsening_odds` attempts may raise it by 1.
     max_cost: u32,
     worsening_odds: u32,
-    /// How often the distance from a violation's elements within which pops are changed may be doubled.
+    /// Maximum number of times that the search radius around a violation's elements is doubled.
     max_doublings: u32,
 }
 
@@ -50,15 +54,16 @@ pub(super) struct Repair {
     stale_from: u32,
     /// The choices that the current attempt has replaced.
     replaced: Vec<(OpId, Choice)>,
-    /// The pops that were allowed to use operations with an unknown outcome.
+    /// The pops that were allowed to use indeterminate operations.
     rescued: Vec<OpId>,
-    /// The latest time from which it has retreated, and how often it has done so since it got there.
+    /// The latest time from which the search has retreated.
     obstacle: u32,
+    /// Number of retreats since the search first reached `obstacle`.
     retreats: u32,
 }
 
 impl Repair {
-    /// Resolves the sweep's violations, or else moves the sweep back to before them.
+    /// Resolves the sweep's violations, or else rewinds the sweep to before them.
     pub fn resolve(&mut self, sweep: &mut Sweep<'_>, effort: &mut Effort) -> Option<()> {
         (self.horizon, self.concurrency) = (sweep.time, sweep.concurrency());
         self.accept(sweep);
@@ -109,7 +114,8 @@ impl Repair {
         }
     }
 
-    /// Sometimes lets the stuck pop use optional operations. The fewer are left, the longer it tries without them.
+    /// Sometimes lets the stuck pop use optional operations. The fewer that are left, the longer the search tries
+    /// without them.
     fn propose_rescue(
         &mut self,
         sweep: &mut Sweep<'_>,
@@ -195,7 +201,7 @@ impl Repair {
         let mut is_kept = true;
         while is_kept && sweep.time < self.horizon {
             sweep.step();
-            // A change that has left no trace would only make later ones harder.
+            // Reject a change that has no lasting effect, since it would only make later changes harder.
             let last = sweep.checkpoints.len() - 1;
             let has_no_effect = last * CHECKPOINT_INTERVAL > until as usize
                 && self.hashes[last] == sweep.checkpoints[last].hash;
@@ -225,8 +231,8 @@ impl Repair {
             .extend(new.iter().map(|checkpoint| checkpoint.hash));
     }
 
-    /// Forgets the choices from before the violations on. Every second retreat from one obstacle goes four times as
-    /// far, every fourth sixteen times, and so on.
+    /// Resets all choices from shortly before the violations onward. Every second retreat from the same obstacle
+    /// rewinds four times as far, every fourth sixteen times as far, and so on.
     fn retreat(&mut self, sweep: &mut Sweep<'_>) {
         let problem = sweep.problem;
         if self.horizon > self.obstacle {

@@ -1,28 +1,28 @@
-//! Goes through the history of a stack, with given choices for its pops, and can go back to a checkpoint.
+//! Replays the history of a stack with given choices for its pops. The replay can be rewound to a checkpoint.
 
 use super::problem::{EMPTY, OpId, Problem, called_by};
 use crate::guided::{mix, pair};
 
-/// Events between two checkpoints.
+/// Number of events between checkpoints.
 pub(super) const CHECKPOINT_INTERVAL: usize = 8;
 
-/// The index below the last element.
+/// The sentinel index below the bottom element.
 const BOTTOM: u32 = u32::MAX;
 
-/// Stands for all values.
+/// A wildcard that matches every value.
 const ANY_VALUE: u32 = u32::MAX;
 
-/// What a pop does where it has a choice.
+/// The decisions that the local search can vary for a pop.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Choice {
-    /// It does not take effect before this time.
+    /// The pop does not take effect before this time.
     pub wait_until: u32,
-    /// How many of the pushes that it could take it passes over.
+    /// Number of eligible pushes that the pop skips.
     pub skip: u8,
     pub rescue: Option<Rescue>,
 }
 
-/// How a pop that cannot get its value may use operations with an unknown outcome.
+/// How a pop that cannot get its value may use indeterminate operations.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Rescue {
     /// An optional push supplies the value.
@@ -31,7 +31,7 @@ pub(super) enum Rescue {
     Pops,
 }
 
-/// A push that has completed and was not popped yet. It took effect after time `earliest` and before time `latest`.
+/// A completed push that has not been popped yet. It took effect between `earliest` and `latest`.
 #[derive(Clone, Copy)]
 pub(super) struct Element {
     pub push: OpId,
@@ -48,11 +48,11 @@ pub(super) struct Element {
 #[derive(Clone)]
 pub(super) struct Violation {
     pub pop: OpId,
-    /// The elements from the top down to the first with its value, and the next one.
+    /// The elements from the top down to the first one with the pop's value, and one more.
     pub elements: Vec<Element>,
-    /// The number of elements that were in its way, at least 1.
+    /// Number of elements that blocked the pop, at least 1.
     pub cost: u32,
-    /// How many optional operations were left for each way to rescue it.
+    /// Number of optional operations that were left for each kind of rescue.
     pub spare: [(Rescue, u32); 2],
 }
 
@@ -63,13 +63,13 @@ enum Source {
     Element(usize),
     /// A push that is still open.
     Open(OpId),
-    /// A push with an unknown outcome.
+    /// An indeterminate push.
     Optional,
     /// The first element with the value, or the bottom of the stack, once optional pops have removed what is above.
     Uncovered,
 }
 
-/// Operations are given by their positions among all operations of the stack.
+/// A decision about when an operation took effect. `at` is its index among all operations of the stack.
 #[derive(Clone, Copy)]
 enum Decision {
     /// The operation takes effect just after this time.
@@ -99,14 +99,14 @@ pub(super) struct Sweep<'p> {
     pub time: u32,
     pub violations: Vec<Violation>,
     pub checkpoints: Vec<Checkpoint>,
-    /// The operations that are called and have not taken effect, each with the time after which it can.
+    /// The operations that have been called but have not taken effect, each with the earliest time at which it can.
     open: Vec<(OpId, u32)>,
-    /// Elements are never changed, so that a checkpoint only has to keep the index of the top one.
+    /// Elements are immutable, so that a checkpoint only has to save the index of the top one.
     elements: Vec<Element>,
     top: u32,
     decisions: Vec<Decision>,
     used_pops: u32,
-    /// By value.
+    /// Number of optional pushes used, indexed by value.
     used_pushes: Vec<u32>,
     saved_open: Vec<(OpId, u32)>,
     /// Scratch space for the elements above one that is taken.
@@ -134,7 +134,7 @@ impl<'p> Sweep<'p> {
         sweep
     }
 
-    /// Goes past the next event. A pop that is stuck at its deadline is recorded as a violation, and forced through.
+    /// Processes the next event. A pop that is stuck at its deadline is recorded as a violation and forced through.
     pub fn step(&mut self) {
         let id = self.problem.events[self.time as usize];
         let operation = self.problem.get(id);
@@ -173,7 +173,7 @@ impl<'p> Sweep<'p> {
         self.open.len() as u32
     }
 
-    /// Returns how many optional operations are left for this way to rescue a pop of a value.
+    /// Returns how many optional operations are left for this kind of rescue of a pop of `value`.
     fn spare(&self, rescue: Rescue, value: u32) -> u32 {
         match rescue {
             Rescue::Pops => called_by(&self.problem.optional_pops, self.time) - self.used_pops,
@@ -220,8 +220,8 @@ impl<'p> Sweep<'p> {
         std::iter::successors(get(self.top), move |element| get(element.below))
     }
 
-    /// Lets open pops take effect for as long as one can, the most urgent first. Only those of `value` can go first,
-    /// unless they were waiting for something else than an element.
+    /// Applies open pops until none can proceed, most urgent first. The first must be a pop of `value`, unless it was
+    /// waiting for something other than an element.
     fn take_pops(&mut self, mut value: u32) {
         let has_optional =
             !self.problem.optional_pops.is_empty() || !self.problem.optional_pushes.is_empty();
@@ -251,7 +251,7 @@ impl<'p> Sweep<'p> {
     /// Returns where a pop can get its value now.
     fn source(&self, id: OpId) -> Option<Source> {
         let (pop, choice) = (self.problem.get(id), self.choices[id as usize]);
-        // An element may be the top one unless another was certainly pushed later.
+        // An element may be on top unless another was definitely pushed later.
         let mut floor = 0;
         let tops = self.stack().take_while(|element| {
             let is_uncovered = element.latest > floor;
@@ -259,7 +259,7 @@ impl<'p> Sweep<'p> {
             is_uncovered
         });
         let tops = tops.enumerate().filter(|(_, top)| top.value == pop.value);
-        // Cancelling an open push affects nobody else, so it waits for a better source until the deadline.
+        // Matching an open push affects no other operation, so wait until the deadline in case a better source appears.
         let is_due = pop.deadline == self.time;
         let first_push_after = |deadline: u32| {
             let open = self.open.iter().map(|(id, _)| (self.problem.get(*id), *id));
@@ -275,7 +275,8 @@ impl<'p> Sweep<'p> {
         source.or_else(|| self.last_resort(pop.value, choice.rescue, is_due))
     }
 
-    /// Returns a source that is no push that succeeded, or that optional pops have to uncover.
+    /// Returns a source for a pop that matches no available successful push: an empty stack, an optional push, or an
+    /// element that optional pops uncover.
     fn last_resort(&self, value: u32, rescue: Option<Rescue>, is_due: bool) -> Option<Source> {
         if value == EMPTY && self.top == BOTTOM {
             return Some(Source::Uncovered);
@@ -319,7 +320,7 @@ impl<'p> Sweep<'p> {
         floor < Some(latest) && has_spare(self.blockers(value, latest).count().max(1))
     }
 
-    /// Returns the `latest` of the first element with this value. The bottom of the stack has always been there.
+    /// Returns the `latest` of the first element with this value, or 0 for the bottom of the stack.
     fn pushed_by(&self, value: u32) -> Option<u32> {
         if value == EMPTY {
             return Some(0);
@@ -407,7 +408,8 @@ impl<'p> Sweep<'p> {
         });
     }
 
-    /// Takes out an element. `latest` maps it and the `latest` of an element above it to that one's new `latest`.
+    /// Unlinks an element. `latest` computes the new `latest` of each element above it, from the removed element and
+    /// the old value.
     fn unlink(&mut self, depth: usize, latest: impl Fn(&Element, u32) -> u32) -> Element {
         for _ in 0..depth {
             let element = self.elements[self.top as usize];
@@ -455,7 +457,7 @@ impl<'p> Sweep<'p> {
         self.saved_open.extend(&self.open);
     }
 
-    /// Goes back to the last checkpoint that is not after `time`.
+    /// Rewinds to the last checkpoint at or before `time`.
     pub fn rewind(&mut self, time: u32) {
         let number = time.min(self.time) as usize / CHECKPOINT_INTERVAL;
         let checkpoint = self.checkpoints[number];
@@ -478,7 +480,7 @@ impl<'p> Sweep<'p> {
         }
     }
 
-    /// Returns the order of the operations, as positions among all of them.
+    /// Returns the linearization, as indices into all operations of the stack.
     pub fn order(&self) -> Vec<usize> {
         let remaining = self.stack().map(|element| Decision::Pushed {
             at: self.problem.get(element.push).at,

@@ -1,15 +1,15 @@
-//! The operations that show why another one can't follow, for the sentence that says so.
+//! Selects the operations to mention when explaining why another operation cannot be linearized.
 
 use super::super::Object;
 use crate::history::Operation;
 use crate::{Op, Ret, Value};
 use std::collections::HashSet;
 
-/// The operations that show why another one can't follow.
+/// The operations that show why another operation cannot be linearized.
 #[derive(Default)]
 pub struct Involved<'o, 'a> {
     pub operations: Vec<&'o Operation<'a>>,
-    /// What is not there to be shown.
+    /// A remark about a missing operation, such as a write that was never made.
     pub note: Option<String>,
 }
 
@@ -35,10 +35,10 @@ pub fn involved<'o, 'a>(
         _ => None,
     };
     for value in seen.into_iter().chain(possible) {
-        // The last before the culprit ended is the likely one.
+        // The last writer invoked before the culprit completed is the most likely source.
         let writer = others()
-            .rfind(|operation| leaves(operation.op(), value) && operation.failure().is_none());
-        let failed = || others().find(|operation| leaves(operation.op(), value));
+            .rfind(|operation| stores(operation.op(), value) && operation.failure().is_none());
+        let failed = || others().find(|operation| stores(operation.op(), value));
         if let Some(writer) = writer.or_else(failed) {
             involved.operations.push(writer);
         } else if Some(value) == seen && *value != Value::Nil {
@@ -47,7 +47,7 @@ pub fn involved<'o, 'a>(
                 Op::Pop { .. } => "pushed",
                 _ => "written",
             };
-            involved.note = Some(format!("nobody had {verb} {value}"));
+            involved.note = Some(format!("{value} had not been {verb}"));
         }
         let takes = matches!(culprit.op(), Op::Dequeue { .. } | Op::Pop { .. });
         if takes && Some(value) == seen && *value != Value::Nil {
@@ -70,7 +70,7 @@ pub fn involved<'o, 'a>(
             };
             match others().rfind(freed) {
                 Some(freed) => involved.operations.push(freed),
-                None => involved.note = Some("nobody had released it before".to_owned()),
+                None => involved.note = Some("there was no earlier release".to_owned()),
             }
         }
         (Op::List { .. }, Some(Ret::List(items))) => {
@@ -82,7 +82,8 @@ pub fn involved<'o, 'a>(
     involved
 }
 
-/// Who added what a list or set lacks, and what is there though nobody added it.
+/// Finds the operation that added an element missing from a list or set, and any element that was never successfully
+/// added.
 fn involved_in_list<'o, 'a>(
     culprit: &Operation<'a>,
     items: &[i64],
@@ -109,13 +110,13 @@ fn involved_in_list<'o, 'a>(
     if let Some(item) = items.iter().find(|item| !added.contains(item)) {
         match others.iter().find(|other| element(other) == Some(*item)) {
             Some(failed) => involved.operations.push(failed),
-            None => involved.note = Some(format!("nobody had added {item}")),
+            None => involved.note = Some(format!("{item} had not been added")),
         }
     }
 }
 
-/// Whether the operation puts this value there.
-fn leaves(op: &Op, value: &Value) -> bool {
+/// Returns whether the operation stores this value.
+fn stores(op: &Op, value: &Value) -> bool {
     match op {
         Op::Write { value: left, .. }
         | Op::Cas { to: left, .. }

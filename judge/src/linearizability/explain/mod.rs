@@ -1,12 +1,12 @@
-//! Says why there is no linearization, in terms of the operations that contradict one another.
+//! Explains why a history is not linearizable, in terms of the operations that contradict each other.
 //!
-//! The history is cut after ever fewer completions until the shortest beginning is found that has no
-//! linearization: the operation whose completion ends it can't follow. Up to that completion there is a
-//! linearization. What that operation could have found instead is asked of the search too, in [`possible`]; which
-//! others the sentence names is decided in [`mod@involved`].
+//! A binary search finds the shortest prefix of the history that is not linearizable. The operation whose completion
+//! ends that prefix is the *culprit*: everything before that completion has a linearization. [`possible`] uses the
+//! search to find what the culprit could have returned instead, and [`mod@involved`] selects the other operations to
+//! mention.
 //!
-//! All of this judges the object many times. So of a long history only a part is looked at, which has no
-//! linearization either: the [`neighbourhood`] of the place where the search got stuck.
+//! All of this checks the object many times. A long history is therefore first reduced to a small part that is not
+//! linearizable either: the [`neighbourhood`] of the point where the search got stuck.
 
 mod involved;
 mod neighbourhood;
@@ -30,30 +30,31 @@ use crate::{History, Key, Op, Ret, Validity, Value};
 use serde_json::{Value as Json, json};
 use std::time::{Duration, Instant};
 
-/// Time for the explanation at the most; it is part of the check's.
-const TIME: Duration = Duration::from_secs(10);
-/// Of each search for the explanation.
-const CONFIGURATIONS: u64 = 20_000;
-const MEMORY: usize = 32 << 20;
-/// Operations shown of the linearization up to the violation.
-const SHOWN: usize = 12;
-/// Of a search in a whole object. One that was refuted without a search may need one for its beginnings.
-const WHOLE: u64 = 2_000;
-/// Objects with more operations are not looked at as a whole.
-const SMALL: usize = 1_000;
+/// Maximum time to spend on an explanation. It counts against the budget of the check.
+const MAX_TIME: Duration = Duration::from_secs(10);
+/// Limits for each search that an explanation runs.
+const MAX_CONFIGURATIONS: u64 = 20_000;
+const MAX_MEMORY: usize = 32 << 20;
+/// Number of operations to show from the end of the linearization before the violation.
+const MAX_SHOWN: usize = 12;
+/// Configuration limit for a search over a whole object. An object that was refuted without a search may still need one
+/// for its prefixes.
+const MAX_WHOLE_CONFIGURATIONS: u64 = 2_000;
+/// Maximum number of operations for which an object is explained as a whole.
+const MAX_WHOLE_OPERATIONS: usize = 1_000;
 
-/// Of each search for the explanation, within what is left of a check's budget.
+/// Returns the limits for each search of an explanation, capped by the remaining budget of the check.
 pub fn limits(deadline: Instant, memory: usize) -> Limits {
     Limits {
-        deadline: deadline.min(Instant::now() + TIME),
-        memory: memory.min(MEMORY),
-        configurations: CONFIGURATIONS,
+        deadline: deadline.min(Instant::now() + MAX_TIME),
+        memory: memory.min(MAX_MEMORY),
+        configurations: MAX_CONFIGURATIONS,
         tried: 0,
     }
 }
 
 impl<M: Model> Linearizable<M> {
-    /// The verdict on an object for which this was found: it has no linearization.
+    /// Builds the verdict for an object that is not linearizable.
     pub(super) fn explain(
         &self,
         object: &Object<'_>,
@@ -61,39 +62,41 @@ impl<M: Model> Linearizable<M> {
         limits: Limits,
     ) -> Verdict {
         let operations = &object.operations;
-        // What was hard to refute is hard to explain as a whole.
+        // An object that was hard to refute is also hard to explain as a whole.
         let is_easy = found.configurations <= first_try(operations.len());
-        if operations.len() <= SMALL && is_easy {
+        if operations.len() <= MAX_WHOLE_OPERATIONS && is_easy {
             let limits = Limits {
-                configurations: WHOLE,
+                configurations: MAX_WHOLE_CONFIGURATIONS,
                 ..limits
             };
-            if let Some(told) =
+            if let Some(verdict) =
                 self.explain_part(object, object, None, found.near.last().copied(), limits)
             {
-                return told;
+                return verdict;
             }
         }
-        let contradiction = match found.near.is_empty() {
-            true => self.initial.contradiction(operations),
-            false => Vec::new(),
+        let contradiction = if found.near.is_empty() {
+            self.initial.contradiction(operations)
+        } else {
+            Vec::new()
         };
         let is_known = !contradiction.is_empty();
         let contradiction = contradiction.into_iter().map(|at| at as u32);
         let near: Vec<u32> = found.near.iter().copied().chain(contradiction).collect();
         let traces = Traces::under::<M>(operations);
-        let part = match is_known {
-            true => self.required(object, &traces, &near, limits),
-            false => None,
+        let part = if is_known {
+            self.required(object, &traces, &near, limits)
+        } else {
+            None
         };
         let part = part.or_else(|| self.neighbourhood(object, &traces, &near, limits));
-        let told =
+        let verdict =
             part.and_then(|part| self.explain_part(object, &part, Some(&traces), None, limits));
-        told.unwrap_or_else(|| self.point_out(object, &near))
+        verdict.unwrap_or_else(|| self.name_suspects(object, &near))
     }
 
-    /// Explains a part of an object that has no linearization; without `traces`, the whole. `None` if that takes
-    /// too long.
+    /// Explains a non-linearizable part of an object, or the whole object if `traces` is `None`. Returns `None` if a
+    /// limit is reached.
     fn explain_part(
         &self,
         object: &Object<'_>,
@@ -113,10 +116,10 @@ impl<M: Model> Linearizable<M> {
                 })
             }
             (None, None) => self.possible_states(object, culprit, limits),
-            // It depends on all that came before the part.
+            // The state depends on everything before the part, so it is unknown.
             (None, Some(_)) => Possible::default(),
         };
-        let shown = order.len().saturating_sub(SHOWN);
+        let shown = order.len().saturating_sub(MAX_SHOWN);
         let last = order[shown..].iter();
         let last: Vec<Json> = last
             .map(|at| json!(told(&part.operations[*at as usize])))
@@ -129,20 +132,21 @@ impl<M: Model> Linearizable<M> {
             None => verdict.with("linearized", order.len()),
             Some(_) => verdict,
         };
-        Some(match possible.states.is_empty() {
-            true => verdict,
-            false => verdict.with("states", possible.states),
+        Some(if possible.states.is_empty() {
+            verdict
+        } else {
+            verdict.with("states", possible.states)
         })
     }
 
-    /// Names operations that contradict one another, where more would take too long.
-    fn point_out(&self, object: &Object<'_>, near: &[u32]) -> Verdict {
+    /// Builds a verdict that only names the conflicting operations, for when a full explanation would take too long.
+    fn name_suspects(&self, object: &Object<'_>, near: &[u32]) -> Verdict {
         let near = near.iter().map(|at| &object.operations[*at as usize]);
         let mut near: Vec<&Operation<'_>> = near.collect();
         near.sort_by_key(|operation| operation.succeeded_at());
         let Some(culprit) = near.pop().filter(|operation| operation.is_ok()) else {
             return Verdict::invalid(format!(
-                "{} is not linearizable; its shortest violation was not found in time",
+                "{} is not linearizable; the search for a minimal counterexample ran out of time",
                 object.name()
             ))
             .with("key", json!(object.key));
@@ -158,7 +162,7 @@ impl<M: Model> Linearizable<M> {
         refuted(object, culprit, &Possible::default(), &involved)
     }
 
-    /// The validity alone, for who asks often: shrinking.
+    /// Returns the validity without an explanation, for callers that check many histories, such as shrinking.
     pub(super) fn decide_only(&self, history: &History, budget: Budget) -> Validity {
         match history.operations() {
             Ok(operations) => self.decide_operations(&operations, budget),
@@ -166,14 +170,14 @@ impl<M: Model> Linearizable<M> {
         }
     }
 
-    /// As [`check_operations`](Self::check_operations), without the reason.
+    /// Like [`check_operations`](Self::check_operations), but without an explanation.
     pub(crate) fn decide_operations(
         &self,
         operations: &[Operation<'_>],
         budget: Budget,
     ) -> Validity {
         let objects = objects::<M>(operations, |op| (self.owns)(op));
-        let answers = self.judge(&objects, budget.deadline(Instant::now()), budget.memory);
+        let answers = self.check_objects(&objects, budget.deadline(Instant::now()), budget.memory);
         let any = |wanted: fn(&Answer) -> bool| answers.iter().any(|found| wanted(&found.answer));
         if any(|answer| *answer == Answer::NotLinearizable) {
             Validity::Invalid
@@ -184,7 +188,8 @@ impl<M: Model> Linearizable<M> {
         }
     }
 
-    /// The first operation, in real time, up to whose completion there is no linearization; and one up to just before.
+    /// Finds the first operation whose completion makes the history non-linearizable. Returns it with a linearization
+    /// of the prefix before that completion.
     fn first_bad(
         &self,
         object: &Object<'_>,
@@ -193,10 +198,10 @@ impl<M: Model> Linearizable<M> {
     ) -> Option<(usize, Vec<u32>)> {
         let completions = completions(&object.operations);
         let before = |end: usize| {
-            self.judge_one(&object.operations, end as u32, limits)
+            self.check_object(&object.operations, end as u32, limits)
                 .answer
         };
-        // Mostly it is the one at which the search got stuck.
+        // It is usually the operation at which the search got stuck.
         if let Some(&(end, at)) = completions
             .iter()
             .find(|(_, at)| Some(*at as u32) == suspect)
@@ -205,8 +210,8 @@ impl<M: Model> Linearizable<M> {
         {
             return Some((at, order));
         }
-        // A beginning of a history that has a linearization has one too: so halving finds the first
-        // that has none. All completions together have none.
+        // Every prefix of a linearizable history is linearizable, so binary search finds the first prefix that is not.
+        // The whole history is known not to be.
         let (mut good, mut bad) = (0, completions.len().checked_sub(1)?);
         while good < bad {
             let middle = good + (bad - good) / 2;
@@ -246,7 +251,7 @@ impl<M: Model + 'static> Sequential for Linearizable<M> {
     }
 }
 
-/// The verdict that an operation can't follow, with the others that the sentence names.
+/// Builds the verdict that `culprit` cannot be linearized, mentioning the other operations involved.
 fn refuted(
     object: &Object<'_>,
     culprit: &Operation<'_>,
@@ -254,9 +259,9 @@ fn refuted(
     involved: &Involved<'_, '_>,
 ) -> Verdict {
     let instead = possible.instead(culprit);
-    let instead = instead.or_else(|| counted(object, culprit));
+    let instead = instead.or_else(|| counter_range(object, culprit));
     let instead =
-        instead.unwrap_or_else(|| ", which no order of the operations before allows".into());
+        instead.unwrap_or_else(|| ", which no order of the preceding operations allows".into());
     let mut reason = format!(
         "{} is not linearizable: {}{instead}",
         object.name(),
@@ -276,8 +281,8 @@ fn refuted(
         .with("operation", operation_json(culprit))
 }
 
-/// What a counter could have shown.
-fn counted(object: &Object<'_>, culprit: &Operation<'_>) -> Option<String> {
+/// Describes the range that a counter read could have returned, if its result is outside that range.
+fn counter_range(object: &Object<'_>, culprit: &Operation<'_>) -> Option<String> {
     let Some(Ret::Value(Value::Int(seen))) = culprit.ret() else {
         return None;
     };
@@ -285,11 +290,14 @@ fn counted(object: &Object<'_>, culprit: &Operation<'_>) -> Option<String> {
         .operations
         .iter()
         .any(|one| matches!(one.op(), Op::Add { .. }));
-    let (least, most) = bounds(culprit, &object.operations);
-    let outside = !(least..=most).contains(&i128::from(*seen));
-    (is_added_to && outside).then(|| match least == most {
-        true => format!(", but could only have read {least}"),
-        false => format!(", but could only have read {least} to {most}"),
+    let (lower, upper) = bounds(culprit, &object.operations);
+    let outside = !(lower..=upper).contains(&i128::from(*seen));
+    (is_added_to && outside).then(|| {
+        if lower == upper {
+            format!(", but could only have read {lower}")
+        } else {
+            format!(", but could only have read {lower} to {upper}")
+        }
     })
 }
 

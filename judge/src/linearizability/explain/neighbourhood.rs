@@ -1,4 +1,4 @@
-//! A small part of a long history that has no linearization either.
+//! Reduces a long non-linearizable history to a small part that is not linearizable either.
 
 use super::super::entries::NEVER;
 use super::super::search::{Answer, Limits};
@@ -8,16 +8,16 @@ use crate::history::Operation;
 use crate::model::Model;
 use std::collections::BTreeSet;
 
-/// How many operations before and after each place belong to its neighbourhood: one after the other.
-const AROUND: [usize; 3] = [16, 64, 256];
-/// Larger parts are no help.
-const LARGE: usize = 2_000;
-/// Operations that may have taken effect last before another one.
-const LATEST_MAX: usize = 400;
+/// The neighborhood sizes to try, in operations on each side of a suspect.
+const RADII: [usize; 3] = [16, 64, 256];
+/// Maximum number of operations in a part. Larger parts are not worth explaining.
+const MAX_PART: usize = 2_000;
+/// Maximum number of operations to consider as the last writer before an operation.
+const MAX_LATEST: usize = 400;
 
 impl<M: Model> Linearizable<M> {
-    /// Operations that contradict one another, with whom they [require](crate::explain::traces), if these alone have
-    /// no linearization.
+    /// Returns the conflicting operations and those that they [depend on](crate::explain::traces), if that subset alone
+    /// is not linearizable.
     pub(super) fn required<'a>(
         &self,
         object: &Object<'a>,
@@ -25,13 +25,13 @@ impl<M: Model> Linearizable<M> {
         contradiction: &[u32],
         limits: Limits,
     ) -> Option<Object<'a>> {
-        let part = Self::part(object, &traces.open(contradiction, LARGE)?);
-        let found = self.judge_one(&part.operations, NEVER, limits);
+        let part = Self::part(object, &traces.open(contradiction, MAX_PART)?);
+        let found = self.check_object(&part.operations, NEVER, limits);
         (found.answer == Answer::NotLinearizable).then_some(part)
     }
 
-    /// A few operations of an object that have no linearization, `near` the reason why it has none; or all around
-    /// them, with whom they [require](crate::explain::traces). `None` if more would be needed.
+    /// Returns a small non-linearizable subset of an object's operations around the suspects in `near`, including the
+    /// operations that they [depend on](crate::explain::traces). Returns `None` if no small subset is found.
     pub(super) fn neighbourhood<'a>(
         &self,
         object: &Object<'a>,
@@ -40,33 +40,33 @@ impl<M: Model> Linearizable<M> {
         limits: Limits,
     ) -> Option<Object<'a>> {
         let all = &object.operations;
-        // Where these few require thousands, there is no small part.
-        traces.open(near, LARGE).filter(|_| !near.is_empty())?;
-        let few = near.iter().rev();
-        let few = few
-            .filter_map(|place| self.few(all, traces, *place, limits))
+        // If the suspects alone depend on thousands of operations, there is no small part.
+        traces.open(near, MAX_PART).filter(|_| !near.is_empty())?;
+        let counterexample = near.iter().rev();
+        let counterexample = counterexample
+            .filter_map(|suspect| self.counterexample(all, traces, *suspect, limits))
             .next();
         let around = || {
-            AROUND.iter().find_map(|reach| {
+            RADII.iter().find_map(|reach| {
                 let mut members: BTreeSet<u32> = BTreeSet::new();
-                for place in near {
-                    let place = *place as usize;
-                    let end = all.len().min(place + reach);
-                    members.extend(place.saturating_sub(*reach) as u32..end as u32);
+                for suspect in near {
+                    let suspect = *suspect as usize;
+                    let end = all.len().min(suspect + reach);
+                    members.extend(suspect.saturating_sub(*reach) as u32..end as u32);
                 }
                 let members: Vec<u32> = members.into_iter().collect();
-                let members = traces.open(&members, LARGE)?;
+                let members = traces.open(&members, MAX_PART)?;
                 let part = Self::part(object, &members);
-                let found = self.judge_one(&part.operations, NEVER, limits);
+                let found = self.check_object(&part.operations, NEVER, limits);
                 (found.answer == Answer::NotLinearizable).then_some(members)
             })
         };
-        Some(Self::part(object, &few.or_else(around)?))
+        Some(Self::part(object, &counterexample.or_else(around)?))
     }
 
-    /// The operations of an object that holds one value that tell all that it may have held when `operation` took
-    /// effect: whoever is left out had ended before a value was written that was there for certain before
-    /// `operation` began. `None` if they are many.
+    /// Returns the operations that determine which values a single-value object may have held when `operation` took
+    /// effect. It omits those that completed before the start of a write that itself completed before `operation`
+    /// began. Returns `None` if too many remain.
     pub(super) fn latest<'a>(
         object: &Object<'a>,
         traces: &Traces<'_, 'a>,
@@ -87,8 +87,8 @@ impl<M: Model> Linearizable<M> {
             let end = other.succeeded_at();
             other.failure().is_none() && end.is_none_or(|end| end >= since)
         });
-        let latest: Vec<u32> = latest.map(|(at, _)| at).take(LATEST_MAX + 1).collect();
-        let members = traces.open(&latest, LATEST_MAX)?;
+        let latest: Vec<u32> = latest.map(|(at, _)| at).take(MAX_LATEST + 1).collect();
+        let members = traces.open(&latest, MAX_LATEST)?;
         Some(Self::part(object, &members))
     }
 }

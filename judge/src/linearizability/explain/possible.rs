@@ -1,7 +1,7 @@
-//! What an operation that can't follow could have found or given instead: asked of the search.
+//! Uses the search to find what an operation that cannot be linearized could have returned instead.
 //!
-//! For objects that hold one value, other results are put in the operation's place. For all others a question is,
-//! [`Asked`], which collects the states that the object may have been in.
+//! For single-value objects, the operation is retried with other results. For all other objects it is replaced by a
+//! probe operation ([`Probed`]), which enumerates the states that the object may have been in.
 
 use super::super::entries::{Class, Entries};
 use super::super::search::{Answer, Limits, first_try, search};
@@ -14,40 +14,41 @@ use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Other results that are tried, the newest first, and how many of the possible ones are told.
-const TRIED_MAX: usize = 200;
-const TOLD_MAX: usize = 4;
+/// Maximum number of alternative results to try, newest first.
+const MAX_CANDIDATES: usize = 200;
+/// Maximum number of possible results or states to report.
+const MAX_REPORTED: usize = 4;
 
-/// What an operation could have found or given instead.
+/// The results or states that would have been possible for an operation.
 #[derive(Debug, Default)]
 pub struct Possible {
-    /// Results.
+    /// The possible results.
     pub values: Vec<Value>,
-    /// States of the object, in words, where these are not its value.
+    /// Descriptions of the possible states, for objects whose state is not a single value.
     pub states: Vec<String>,
-    /// Whether there may be others.
+    /// Whether there may be further possibilities.
     more: bool,
-    /// Whether what it did was possible in one of the states: then something else contradicts.
+    /// Whether the actual result is possible in one of the states, in which case the contradiction lies elsewhere.
     fits: bool,
 }
 
-/// Where in an order of the others an operation may have found the object.
-pub struct Place<M> {
+/// A possible linearization point of an operation, and the state of the object at that point.
+pub struct Placement<M> {
     pub state: M,
-    /// The others, as positions in the operations.
+    /// A linearization of the other operations, as indices.
     pub order: Vec<usize>,
-    /// How many of them come before it.
+    /// Number of operations in `order` that precede this point.
     pub before: usize,
 }
 
-impl<M: Model> Place<M> {
+impl<M: Model> Placement<M> {
     pub fn allows(&self, op: &Op, ret: &Ret) -> bool {
         self.state.step(op, Some(ret)).is_some()
     }
 }
 
 impl Possible {
-    /// `None`: nothing is known of that.
+    /// Formats the alternatives as a clause for the verdict, or returns `None` if there is nothing to report.
     pub fn instead(&self, culprit: &Operation<'_>) -> Option<String> {
         let more = if self.more { " among others" } else { "" };
         if self.fits || (self.values.is_empty() && self.states.is_empty()) {
@@ -59,7 +60,7 @@ impl Possible {
                 && self.states.iter().all(|state| state.starts_with("free, "))
             {
                 return Some(format!(
-                    ", but tokens must grow, and the lock was {states}{more}"
+                    ", but tokens must increase, and the lock was {states}{more}"
                 ));
             }
             return Some(format!(", but could only have found {states}{more}"));
@@ -69,7 +70,7 @@ impl Possible {
             Op::Dequeue { .. } => ("dequeued", Some("found the queue empty")),
             Op::Pop { .. } => ("popped", Some("found the stack empty")),
             Op::Cas { .. } => ("succeeded from", None),
-            _ => ("given", None),
+            _ => ("returned", None),
         };
         let filled: Vec<String> = self
             .values
@@ -77,19 +78,22 @@ impl Possible {
             .filter(|value| empty.is_none() || **value != Value::Nil)
             .map(Value::to_string)
             .collect();
-        let mut ways: Vec<String> = Vec::new();
+        let mut alternatives: Vec<String> = Vec::new();
         if !filled.is_empty() {
-            ways.push(format!("{verb} {}", filled.join(" or ")));
+            alternatives.push(format!("{verb} {}", filled.join(" or ")));
         }
         if filled.len() < self.values.len() {
-            ways.extend(empty.map(str::to_owned));
+            alternatives.extend(empty.map(str::to_owned));
         }
-        Some(format!(", but could only have {}{more}", ways.join(" or ")))
+        Some(format!(
+            ", but could only have {}{more}",
+            alternatives.join(" or ")
+        ))
     }
 }
 
 impl<M: Model> Linearizable<M> {
-    /// What the object could have held instead, for models whose state is a value: the newest few.
+    /// Returns the newest few values that a single-value object could have held instead.
     pub(super) fn possible_values(
         &self,
         object: &Object<'_>,
@@ -107,7 +111,7 @@ impl<M: Model> Linearizable<M> {
             .filter_map(|operation| M::footprint(operation.op(), operation.ret())?.installs)
             .collect();
         candidates.reverse();
-        candidates.truncate(TRIED_MAX);
+        candidates.truncate(MAX_CANDIDATES);
         candidates.push(initial);
         let end = completed_at as u32 + 1;
         let mut possible = Possible::default();
@@ -116,20 +120,20 @@ impl<M: Model> Linearizable<M> {
             if !tried.insert(value.clone()) {
                 continue;
             }
-            if possible.values.len() == TOLD_MAX {
+            if possible.values.len() == MAX_REPORTED {
                 possible.more = true;
                 break;
             }
             let (op, ret) = with_value(culprit.op(), &value);
-            let (asked, answer) = replaced(culprit, op, ret);
+            let (probe, answer) = replaced(culprit, op, ret);
             let mut operations: Vec<Operation<'_>> = object.operations.to_vec();
             for operation in &mut operations {
                 if operation.invoked_at == culprit.invoked_at {
-                    operation.invocation = &asked;
+                    operation.invocation = &probe;
                     operation.completion = Some(&answer);
                 }
             }
-            match self.judge_one(&operations, end, limits).answer {
+            match self.check_object(&operations, end, limits).answer {
                 Answer::Linearizable(_) => possible.values.push(value),
                 Answer::NotLinearizable => {}
                 Answer::OutOf(_) => possible.more = true,
@@ -138,69 +142,78 @@ impl<M: Model> Linearizable<M> {
         possible
     }
 
-    /// The states in which the operation may have found the object, and what it could have done there.
+    /// Returns the states that the object may have been in, and the results that the operation could have had in them.
     pub(super) fn possible_states(
         &self,
         object: &Object<'_>,
         culprit: &Operation<'_>,
         limits: Limits,
     ) -> Possible {
-        // What is not seen with as many as an easy search takes is not worth a long one.
+        // These details do not justify a long search, so allow only the budget of a first attempt.
         let limits = Limits {
             configurations: limits
                 .configurations
                 .min(first_try(object.operations.len())),
             ..limits
         };
-        let (found, complete) = self.places(&object.operations, culprit, TOLD_MAX, limits);
+        let (found, complete) = self.placements(&object.operations, culprit, MAX_REPORTED, limits);
         let mut values: Vec<Value> = Vec::new();
         for value in candidates(object, culprit) {
             let ret = Ret::Value(value.clone());
-            // The output of a call is in its recording, and possible tokens are too many to list.
+            // The output of a call is part of its recording, and the possible tokens are too many to list.
             if !values.contains(&value)
                 && !matches!(culprit.op(), Op::Call { .. } | Op::Acquire { .. })
                 && culprit.op().returns(&ret)
-                && found.iter().any(|place| place.allows(culprit.op(), &ret))
+                && found
+                    .iter()
+                    .any(|placement| placement.allows(culprit.op(), &ret))
             {
                 values.push(value);
             }
         }
-        let fits = |ret| found.iter().any(|place| place.allows(culprit.op(), ret));
-        // The candidates lack what transactions, transfers and concatenations produce.
-        let is_listed = |place: &Place<M>| {
+        let fits = |ret| {
+            found
+                .iter()
+                .any(|placement| placement.allows(culprit.op(), ret))
+        };
+        // The candidates do not include values produced by transactions, transfers and concatenations.
+        let is_listed = |placement: &Placement<M>| {
             values
                 .iter()
-                .any(|value| place.allows(culprit.op(), &Ret::Value(value.clone())))
+                .any(|value| placement.allows(culprit.op(), &Ret::Value(value.clone())))
         };
         if !found.iter().all(is_listed) {
             values.clear();
         }
         Possible {
             values,
-            states: found.iter().map(|place| place.state.describe()).collect(),
+            states: found
+                .iter()
+                .map(|placement| placement.state.describe())
+                .collect(),
             more: !complete,
             fits: culprit.ret().is_some_and(fits),
         }
     }
 
-    /// Where among the others an operation may have found the object, once for each state, up to so many; and whether
-    /// these are all states.
-    pub(crate) fn places(
+    /// Returns one possible linearization point of `culprit` for each distinct state, up to `max_states`, and whether
+    /// the list is complete.
+    pub(crate) fn placements(
         &self,
         operations: &[Operation<'_>],
         culprit: &Operation<'_>,
-        most: usize,
+        max_states: usize,
         mut limits: Limits,
-    ) -> (Vec<Place<M>>, bool) {
+    ) -> (Vec<Placement<M>>, bool) {
         let key = culprit.op().key().cloned().unwrap_or(SINGLE_KEY);
-        let (asked, answer) = replaced(culprit, Op::Generate { key }, Ret::Value(Value::Nil));
+        let (probe, answer) = replaced(culprit, Op::Generate { key }, Ret::Value(Value::Nil));
         let at = operations.partition_point(|other| other.invoked_at < culprit.invoked_at);
-        // In place of the culprit; where nothing can go on without its effect, beside it, as if its
-        // outcome were unknown.
+        // Replace the culprit with the probe. If the other operations need the culprit's effect, keep it as an
+        // indeterminate operation next to the probe.
         let mut operations = operations.to_vec();
-        operations[at].invocation = &asked;
+        operations[at].invocation = &probe;
         operations[at].completion = Some(&answer);
-        let mut found = self.places_of_question(&operations, at, most, &mut limits);
+        let mut found = self.probe_placements(&operations, at, max_states, &mut limits);
         if found.0.is_empty() {
             let unknown = Operation {
                 completion: None,
@@ -208,28 +221,31 @@ impl<M: Model> Linearizable<M> {
                 ..*culprit
             };
             operations.insert(at + 1, unknown);
-            found = self.places_of_question(&operations, at, most, &mut limits);
-            // In the order the culprit itself stands for it.
-            let later = found.0.iter_mut().flat_map(|place| &mut place.order);
+            found = self.probe_placements(&operations, at, max_states, &mut limits);
+            // Map the indices back: the indeterminate copy becomes the culprit itself.
+            let later = found
+                .0
+                .iter_mut()
+                .flat_map(|placement| &mut placement.order);
             later.for_each(|other| *other -= usize::from(*other > at));
         }
         found
     }
 
-    /// The places of the question at `asking` in all orders. Takes the configurations that it needs from those that are
-    /// left.
-    fn places_of_question(
+    /// Enumerates the states in which the probe at index `probe_index` can be linearized. The configurations used are
+    /// deducted from `left`.
+    fn probe_placements(
         &self,
         operations: &[Operation<'_>],
-        asking: usize,
-        most: usize,
+        probe_index: usize,
+        max_states: usize,
         left: &mut Limits,
-    ) -> (Vec<Place<M>>, bool) {
-        let end = operations[asking].completed_at.unwrap_or_default() as u32 + 1;
-        let mut found: Vec<Place<M>> = Vec::new();
-        while found.len() < most {
-            let known = found.iter().map(|place| place.state.clone());
-            let initial = Asked {
+    ) -> (Vec<Placement<M>>, bool) {
+        let end = operations[probe_index].completed_at.unwrap_or_default() as u32 + 1;
+        let mut found: Vec<Placement<M>> = Vec::new();
+        while found.len() < max_states {
+            let known = found.iter().map(|placement| placement.state.clone());
+            let initial = Probed {
                 state: self.initial.clone(),
                 known: Arc::new(known.collect()),
             };
@@ -244,30 +260,30 @@ impl<M: Model> Linearizable<M> {
             let entries = order.iter().map(|at| &prepared.entries[*at as usize]);
             let steps =
                 entries.map(|entry| (entry.at as usize, prepared.classes[entry.class as usize]));
-            match self.place(asking, steps) {
-                Some(place) => found.push(place),
+            match self.placement(probe_index, steps) {
+                Some(placement) => found.push(placement),
                 None => return (found, false),
             }
         }
         (found, false)
     }
 
-    /// Where the question stands in an order; as late as the state allows.
-    fn place<'c>(
+    /// Locates the probe in a linearization, moving it as late as possible without changing the state that it sees.
+    fn placement<'c>(
         &self,
-        asking: usize,
+        probe_index: usize,
         steps: impl Iterator<Item = (usize, Class<'c>)>,
-    ) -> Option<Place<M>> {
+    ) -> Option<Placement<M>> {
         let mut state = self.initial.clone();
         let mut order = Vec::new();
-        let mut place: Option<(M, usize)> = None;
+        let mut placement: Option<(M, usize)> = None;
         for (at, class) in steps {
-            if at == asking {
-                place = Some((state.clone(), order.len()));
+            if at == probe_index {
+                placement = Some((state.clone(), order.len()));
                 continue;
             }
             state = state.step(class.op, class.ret)?;
-            if let Some((found, before)) = &mut place
+            if let Some((found, before)) = &mut placement
                 && *before == order.len()
                 && *found == state
             {
@@ -275,8 +291,8 @@ impl<M: Model> Linearizable<M> {
             }
             order.push(at);
         }
-        let (state, before) = place?;
-        Some(Place {
+        let (state, before) = placement?;
+        Some(Placement {
             state,
             order,
             before,
@@ -284,22 +300,22 @@ impl<M: Model> Linearizable<M> {
     }
 }
 
-/// A model with a question: an [`Op::Generate`] changes nothing, and is possible in the states that are
-/// not known yet. (No object that is judged by order hands out ids.)
+/// Wraps a model with a probe operation. [`Op::Generate`] changes nothing, and is possible only in states that have not
+/// been found yet. It is free for this use because no object checked for linearizability generates ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Asked<M> {
+struct Probed<M> {
     state: M,
-    /// The same in all states of one search.
+    /// The states found so far. All states of one search share this list.
     known: Arc<Vec<M>>,
 }
 
-impl<M: Hash> Hash for Asked<M> {
+impl<M: Hash> Hash for Probed<M> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.state.hash(hasher);
     }
 }
 
-impl<M: Model> Model for Asked<M> {
+impl<M: Model> Model for Probed<M> {
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         if matches!(op, Op::Generate { .. }) {
             return (!self.known.contains(&self.state)).then(|| self.clone());
@@ -315,7 +331,7 @@ impl<M: Model> Model for Asked<M> {
     }
 }
 
-/// Results that the operation might have given: what others put there, the newest first, and nil.
+/// Returns candidate results: the values that other operations stored, newest first, followed by nil.
 fn candidates(object: &Object<'_>, culprit: &Operation<'_>) -> Vec<Value> {
     let mut candidates: Vec<Value> = object
         .operations
@@ -330,12 +346,12 @@ fn candidates(object: &Object<'_>, culprit: &Operation<'_>) -> Vec<Value> {
         })
         .collect();
     candidates.reverse();
-    candidates.truncate(TRIED_MAX);
+    candidates.truncate(MAX_CANDIDATES);
     candidates.push(Value::Nil);
     candidates
 }
 
-/// The operation as it would be had it seen `value`.
+/// Returns the operation as it would have been if it had observed `value`.
 fn with_value(op: &Op, value: &Value) -> (Op, Ret) {
     match op {
         Op::Cas { key, to, .. } => {
@@ -349,10 +365,10 @@ fn with_value(op: &Op, value: &Value) -> (Op, Ret) {
     }
 }
 
-/// The events of an operation in another's place.
+/// Builds the invocation and completion events of a substitute for `operation`.
 fn replaced(operation: &Operation<'_>, op: Op, ret: Ret) -> (Event, Event) {
     let invocation = operation.invocation.clone();
-    let asked = Event {
+    let probe = Event {
         op: op.clone(),
         ..invocation.clone()
     };
@@ -361,5 +377,5 @@ fn replaced(operation: &Operation<'_>, op: Op, ret: Ret) -> (Event, Event) {
         phase: Phase::Ok(ret),
         ..invocation
     };
-    (asked, answer)
+    (probe, answer)
 }

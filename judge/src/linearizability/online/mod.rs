@@ -1,14 +1,13 @@
-//! Judges a history while it is being recorded: the verdict is there when the run ends, and memory
-//! does not grow with it.
+//! Checks a history while it is being recorded, so that the verdict is ready when the run ends and memory use does not
+//! grow with the history.
 //!
-//! Events are taken in as they come. Each object is a [`Stream`]: the configurations in which it may
-//! stand after what is past, and the operations that are still to be judged. An operation of unknown
-//! outcome can be judged only when it is known what it gave back, so a stream is followed up to the
-//! invocation of its oldest operation without completion. Memory depends on how long that lasts at the
-//! worst (clients that give up after a time bound it), and on what is open at a time.
+//! Events are processed as they arrive. Each object has a [`Stream`], which holds the configurations that are possible
+//! after the checked prefix, and the operations still to be checked. An operation can be checked only once its outcome
+//! is known, so a stream advances only to the invocation of its oldest pending operation. Memory use depends on the
+//! longest time that an operation stays pending, which client timeouts bound, and on concurrency.
 //!
-//! Values that were written but never read, by operations of unknown outcome, are the one thing that
-//! must be kept for as long as the run lasts: some later read may see one.
+//! Only indeterminate writes whose values have not been read must be kept for the whole run, because a later read may
+//! still return one.
 
 mod stream;
 
@@ -18,67 +17,68 @@ use crate::verdict::{Budget, Verdict, Watch};
 use crate::{Event, Key, Phase, ProcessId};
 use rustc_hash::FxHashMap;
 use std::time::{Duration, Instant};
-use stream::{Advance, Held, Stream};
+use stream::{Advance, BufferedOp, Stream};
 
-/// A stream is followed up once so many of its operations are complete: setting out costs something.
-const STRETCH: usize = 256;
+/// Number of completed operations after which a stream advances. Batching amortizes the setup cost of a search.
+const SEGMENT_LEN: usize = 256;
 
-/// All streams are followed up once so many operations are held: there may be many streams with few
+/// Minimum number of buffered operations at which all streams advance. There may be many streams with only a few
 /// operations each.
-const HELD_MIN: usize = 50_000;
+const MIN_BUFFERED: usize = 50_000;
 
-/// A judgement that goes on while its history is recorded. See [`Linearizable::online`].
+/// A linearizability check that runs while the history is being recorded. See [`Linearizable::online`].
 pub struct Online<M> {
     checker: Linearizable<M>,
     budget: Budget,
-    places: FxHashMap<Option<Key>, usize>,
+    stream_by_key: FxHashMap<Option<Key>, usize>,
     streams: Vec<(Option<Key>, Stream<M>)>,
-    /// The stream and the invocation of the operation that each process has open.
+    /// The stream and the invocation time of each process's pending operation.
     open: FxHashMap<ProcessId, (usize, u64)>,
     events: u64,
-    judged: u64,
+    checked: u64,
     succeeded: bool,
-    /// See [`STRETCH`].
-    stretch: usize,
-    /// Operations held by the streams, and how many make it worthwhile to follow up all.
+    /// Number of completed operations after which a stream advances; normally [`SEGMENT_LEN`].
+    segment_len: usize,
+    /// Number of operations buffered in all streams.
     held: usize,
-    held_max: usize,
+    /// Number of buffered operations above which all streams advance.
+    buffer_limit: usize,
     configurations: u64,
-    /// Spent on the search.
+    /// Total time spent searching.
     spent: Duration,
-    /// Once it is certain.
+    /// The final verdict, once it is known.
     end: Option<Verdict>,
 }
 
 impl<M: Model> Online<M> {
-    /// `budget` is for all of it: the time is that spent on the search.
+    /// Creates the checker. `budget` covers the whole history, and only time spent searching counts against it.
     pub(super) fn new(checker: Linearizable<M>, budget: Budget) -> Self {
         Self {
             checker,
             budget,
-            places: FxHashMap::default(),
+            stream_by_key: FxHashMap::default(),
             streams: Vec::new(),
             open: FxHashMap::default(),
             events: 0,
-            judged: 0,
+            checked: 0,
             succeeded: false,
-            stretch: STRETCH,
+            segment_len: SEGMENT_LEN,
             held: 0,
-            held_max: HELD_MIN,
+            buffer_limit: MIN_BUFFERED,
             configurations: 0,
             spent: Duration::ZERO,
             end: None,
         }
     }
 
-    /// Sets out after fewer operations, so that small histories have several stretches.
+    /// Sets a shorter segment length, so that small histories span several segments.
     #[cfg(test)]
-    pub(super) fn with_stretch(mut self, stretch: usize) -> Self {
-        self.stretch = stretch;
+    pub(super) fn with_segment_len(mut self, segment_len: usize) -> Self {
+        self.segment_len = segment_len;
         self
     }
 
-    /// Takes in the next event. Events that are no business of the model are passed over.
+    /// Processes the next event. Events that do not belong to the model are ignored.
     pub fn observe(&mut self, event: &Event) {
         if self.end.is_some() || !(self.checker.owns)(&event.op) {
             return;
@@ -87,42 +87,45 @@ impl<M: Model> Online<M> {
         if event.phase == Phase::Invoke {
             return self.invoke(event);
         }
-        let Some((place, invocation)) = self.open.remove(&event.process) else {
-            return self.not_a_history(event, "completes what it did not invoke");
+        let Some((slot, invocation)) = self.open.remove(&event.process) else {
+            return self.not_a_history(event, "completes an operation that it did not invoke");
         };
         self.succeeded |= matches!(event.phase, Phase::Ok(_));
-        let stream = &mut self.streams[place].1;
+        let stream = &mut self.streams[slot].1;
         if !stream.complete(invocation, event, self.events) {
-            return self.not_a_history(event, "completes another operation than it invoked");
+            return self.not_a_history(
+                event,
+                "completes a different operation from the one it invoked",
+            );
         }
-        if stream.completed() >= self.stretch {
-            self.follow_up(place, false);
+        if stream.completed() >= self.segment_len {
+            self.advance_stream(slot, false);
         }
-        if self.held > self.held_max {
-            self.follow_up_all(false);
-            self.held_max = HELD_MIN.max(2 * self.held);
+        if self.held > self.buffer_limit {
+            self.advance_all(false);
+            self.buffer_limit = MIN_BUFFERED.max(2 * self.held);
         }
     }
 
-    /// The verdict, if it is certain before the end: a violation, or that a limit was met.
+    /// Returns the verdict if it is already final, because a violation was found or a limit was reached.
     pub fn early(&self) -> Option<&Verdict> {
         self.end.as_ref()
     }
 
-    /// Operations held now; for who watches over memory.
+    /// Returns the number of buffered operations, for monitoring memory use.
     pub fn held(&self) -> usize {
         self.held
     }
 
-    /// The verdict on all that was taken in. What has no completion is of unknown outcome.
+    /// Returns the verdict for all events observed. Operations without a completion are treated as indeterminate.
     pub fn finish(mut self) -> Verdict {
         if self.end.is_none() {
-            self.follow_up_all(true);
+            self.advance_all(true);
         }
         let undecided: Vec<(&Option<Key>, &str)> = self
             .streams
             .iter()
-            .filter_map(|(key, stream)| Some((key, stream.lost()?)))
+            .filter_map(|(key, stream)| Some((key, stream.abandoned()?)))
             .collect();
         let verdict = match (self.end.take(), undecided.first()) {
             (Some(verdict), _) => verdict,
@@ -137,30 +140,33 @@ impl<M: Model> Online<M> {
         };
         verdict
             .with("objects", self.streams.len())
-            .with("judged", self.judged)
+            .with("judged", self.checked)
             .with("configurations", self.configurations)
             .with("check_ms", self.spent.as_millis() as u64)
     }
 
     fn invoke(&mut self, event: &Event) {
         let key = M::partition(&event.op);
-        let place = match self.places.get(&key) {
-            Some(place) => *place,
+        let slot = match self.stream_by_key.get(&key) {
+            Some(slot) => *slot,
             None => {
                 let stream = Stream::new(self.checker.initial.clone());
                 self.streams.push((key.clone(), stream));
-                self.places.insert(key, self.streams.len() - 1);
+                self.stream_by_key.insert(key, self.streams.len() - 1);
                 self.streams.len() - 1
             }
         };
-        let before = self.open.insert(event.process, (place, self.events));
+        let before = self.open.insert(event.process, (slot, self.events));
         if before.is_some() {
-            return self.not_a_history(event, "invokes while another operation of it is open");
+            return self.not_a_history(
+                event,
+                "invokes an operation while its previous one is still pending",
+            );
         }
-        self.judged += 1;
-        let stream = &mut self.streams[place].1;
+        self.checked += 1;
+        let stream = &mut self.streams[slot].1;
         let held = stream.held();
-        stream.invoke(Held::new(event, self.events));
+        stream.invoke(BufferedOp::new(event, self.events));
         self.held = self.held + stream.held() - held;
     }
 
@@ -171,21 +177,21 @@ impl<M: Model> Online<M> {
         )));
     }
 
-    fn follow_up_all(&mut self, last: bool) {
-        for place in 0..self.streams.len() {
+    fn advance_all(&mut self, last: bool) {
+        for slot in 0..self.streams.len() {
             if self.end.is_some() {
                 return;
             }
-            self.follow_up(place, last);
+            self.advance_stream(slot, last);
         }
     }
 
-    /// Follows a stream as far as it is known.
-    fn follow_up(&mut self, place: usize, last: bool) {
+    /// Advances a stream as far as the outcomes of its operations are known.
+    fn advance_stream(&mut self, slot: usize, last: bool) {
         let started = Instant::now();
-        let (key, stream) = &mut self.streams[place];
+        let (key, stream) = &mut self.streams[slot];
         let before = stream.held();
-        let bytes = |held: usize| held * Held::BYTES;
+        let bytes = |held: usize| held * BufferedOp::BYTES;
         let budget = Budget {
             time: self.budget.time.saturating_sub(self.spent),
             memory: self.budget.memory.saturating_sub(bytes(self.held)),
@@ -202,7 +208,7 @@ impl<M: Model> Online<M> {
         self.spent += started.elapsed();
         if self.end.is_none() && bytes(self.held) > self.budget.memory {
             self.end = Some(Verdict::unknown(format!(
-                "memory ran out after {} events: {} operations could not be judged yet",
+                "memory ran out after {} events: {} operations were still waiting to be checked",
                 self.events, self.held
             )));
         }

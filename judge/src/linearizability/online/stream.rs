@@ -1,10 +1,10 @@
-//! One object of an online judgement.
+//! The state of the online check for one object.
 
 use crate::history::Operation;
 use crate::linearizability::breadth::Breadth;
-use crate::linearizability::entries::{Entries, NEVER, Stretch, Values};
+use crate::linearizability::entries::{Entries, NEVER, Segment, Values};
 use crate::linearizability::moves::{Configuration, Moves};
-use crate::linearizability::search::{Limit, Limits, Watch};
+use crate::linearizability::search::{Limit, Limiter, Limits};
 use crate::linearizability::slots::{Mask, Slots, Span};
 use crate::linearizability::states::States;
 use crate::model::Model;
@@ -14,57 +14,57 @@ use std::collections::{HashMap, VecDeque};
 use std::mem::take;
 use std::time::Instant;
 
-/// Of stands that differ only in which operations of unknown outcome took effect, so many are followed:
-/// their number could double with each of these operations. As long as one leads on, all is well; if
-/// none of those followed does, it is unknown whether one of the others would have.
-const ALTERNATIVES_MAX: usize = 8;
+/// Maximum number of configurations to keep that differ only in which indeterminate operations took effect. Their
+/// number could otherwise double with each such operation. If any kept configuration survives, the result is exact. If
+/// none does, the verdict is unknown, because a discarded one might have survived.
+const MAX_ALTERNATIVES: usize = 8;
 
-/// An operation that is not judged yet, or not for good. Times count the events of the judgement.
+/// An operation that is still needed for the check. Times are event counts since the start of the check.
 #[derive(Clone, Debug)]
-pub struct Held {
+pub struct BufferedOp {
     invoked_at: u64,
     invocation: Event,
     completion: Option<(u64, Event)>,
 }
 
-/// A configuration between two stretches of a history.
+/// A configuration saved between two segments of the history.
 #[derive(Clone, Debug)]
-struct Stand<M> {
+struct SavedConfiguration<M> {
     state: M,
-    /// When the operations were invoked that have taken effect, of those still carried on; sorted.
+    /// The invocation times of the carried operations that are linearized in this configuration, sorted.
     done: Vec<u64>,
 }
 
-/// An object, and what it was seen to do.
+/// The possible configurations of one object, and its unchecked operations.
 pub struct Stream<M> {
-    /// Where the object may stand at the time `passed`.
-    stands: Vec<Stand<M>>,
+    /// The configurations that are possible at time `passed`.
+    frontier: Vec<SavedConfiguration<M>>,
     passed: u64,
-    /// Operations that were open then and some stand has yet to let take effect; and those of unknown
-    /// outcome that took effect in some stands only.
-    carried: Vec<Held>,
-    /// For objects that hold one value: operations of unknown outcome that have not taken effect, by
-    /// the value that they install. They are of interest only when that is observed.
-    shelf: HashMap<Value, Vec<Held>>,
-    shelved: usize,
-    /// Operations invoked at `passed` or later.
-    coming: VecDeque<Held>,
+    /// The operations carried over to the next segment: those that were open at `passed` and are not linearized in
+    /// every configuration, and indeterminate ones that are linearized in only some.
+    carried: Vec<BufferedOp>,
+    /// For single-value objects, the indeterminate operations that have not taken effect, keyed by the value that they
+    /// install. They matter only once that value is observed.
+    parked: HashMap<Value, Vec<BufferedOp>>,
+    parked_count: usize,
+    /// The operations invoked at `passed` or later.
+    unchecked: VecDeque<BufferedOp>,
     completed: usize,
-    /// Whether some stands were let go: see [`ALTERNATIVES_MAX`].
-    thinned: bool,
-    lost: Option<String>,
+    /// Whether any configuration was discarded because of [`MAX_ALTERNATIVES`].
+    discarded: bool,
+    abandoned: Option<String>,
 }
 
 pub enum Advance {
     Done,
-    /// No order lets this operation be complete when it is.
+    /// The operation cannot be linearized by its completion.
     Refuted(Culprit),
 }
 
-pub struct Culprit(Box<Held>);
+pub struct Culprit(Box<BufferedOp>);
 
-impl Held {
-    /// About; events are small but for texts and lists.
+impl BufferedOp {
+    /// Approximate size of a buffered operation. Events are small unless they contain strings or lists.
     pub const BYTES: usize = size_of::<Self>() + 64;
 
     pub fn new(invocation: &Event, invoked_at: u64) -> Self {
@@ -75,7 +75,7 @@ impl Held {
         }
     }
 
-    /// As part of a stretch that begins at `from`.
+    /// Returns the operation with its times relative to a segment that starts at `from`.
     fn operation(&self, from: u64) -> Operation<'_> {
         let within = |at: u64| at.checked_sub(from).map_or(0, |at| at as usize + 1);
         Operation {
@@ -90,8 +90,8 @@ impl Held {
         matches!(&self.completion, Some((_, event)) if matches!(event.phase, Phase::Ok(_)))
     }
 
-    /// Whether it is gone without a trace: it failed, or only read.
-    fn left_no_trace(&self) -> bool {
+    /// Returns whether the operation can be ignored, because it failed or is an indeterminate read.
+    fn is_ignorable(&self) -> bool {
         match self.completion.as_ref().map(|(_, event)| &event.phase) {
             Some(Phase::Ok(_)) => false,
             Some(Phase::Fail(_)) => true,
@@ -102,14 +102,14 @@ impl Held {
 
 impl Culprit {
     pub fn verdict(&self, key: &str) -> Verdict {
-        let Held {
+        let BufferedOp {
             invocation,
             completion,
             ..
         } = &*self.0;
         let completed = completion.as_ref().map(|(_, event)| event.index);
         Verdict::invalid(format!(
-            "{key} is not linearizable: the {} of process {} (index {} to {}) can't be put into any order with what came before",
+            "{key} is not linearizable: the {} of process {} (index {} to {}) is not allowed by any order of the preceding operations",
             invocation.op.name(),
             invocation.process,
             invocation.index,
@@ -122,36 +122,36 @@ impl Culprit {
 impl<M: Model> Stream<M> {
     pub fn new(initial: M) -> Self {
         Self {
-            stands: vec![Stand {
+            frontier: vec![SavedConfiguration {
                 state: initial,
                 done: Vec::new(),
             }],
             passed: 0,
             carried: Vec::new(),
-            shelf: HashMap::new(),
-            shelved: 0,
-            coming: VecDeque::new(),
+            parked: HashMap::new(),
+            parked_count: 0,
+            unchecked: VecDeque::new(),
             completed: 0,
-            thinned: false,
-            lost: None,
+            discarded: false,
+            abandoned: None,
         }
     }
 
-    pub fn invoke(&mut self, operation: Held) {
-        if self.lost.is_none() {
-            self.coming.push_back(operation);
+    pub fn invoke(&mut self, operation: BufferedOp) {
+        if self.abandoned.is_none() {
+            self.unchecked.push_back(operation);
         }
     }
 
-    /// Completes the operation that was invoked at that time; false if it was another one.
+    /// Records the completion of the operation invoked at `invoked_at`. Returns false if the event does not match it.
     pub fn complete(&mut self, invoked_at: u64, event: &Event, at: u64) -> bool {
-        // It is mostly one of the last.
-        let mut coming = self.coming.iter();
-        let Some(place) = coming.rposition(|held| held.invoked_at == invoked_at) else {
-            // A stream that is lost has forgotten it.
-            return self.lost.is_some();
+        // Search from the back, since it is usually a recent operation.
+        let mut unchecked = self.unchecked.iter();
+        let Some(found_at) = unchecked.rposition(|held| held.invoked_at == invoked_at) else {
+            // An abandoned stream has dropped its operations.
+            return self.abandoned.is_some();
         };
-        let held = &mut self.coming[place];
+        let held = &mut self.unchecked[found_at];
         if held.invocation.op != event.op {
             return false;
         }
@@ -160,22 +160,21 @@ impl<M: Model> Stream<M> {
         true
     }
 
-    /// Operations completed since the last time it was tried to advance.
+    /// Returns the number of operations completed since the last attempt to advance.
     pub fn completed(&self) -> usize {
         self.completed
     }
 
     pub fn held(&self) -> usize {
-        self.carried.len() + self.shelved + self.coming.len()
+        self.carried.len() + self.parked_count + self.unchecked.len()
     }
 
-    /// Why the object can't be judged any more.
-    pub fn lost(&self) -> Option<&str> {
-        self.lost.as_deref()
+    /// Returns the reason why checking this object was abandoned, if it was.
+    pub fn abandoned(&self) -> Option<&str> {
+        self.abandoned.as_deref()
     }
 
-    /// Follows the object up to the invocation of its oldest operation without completion; `last`: up
-    /// to the end.
+    /// Advances the check to the invocation of the oldest pending operation, or to the end if `last` is set.
     pub fn advance(
         &mut self,
         now: u64,
@@ -185,135 +184,136 @@ impl<M: Model> Stream<M> {
     ) -> Advance {
         self.completed = 0;
         let known = self
-            .coming
+            .unchecked
             .iter()
             .position(|held| held.completion.is_none() && !last)
-            .unwrap_or(self.coming.len());
-        if self.lost.is_some() || (known == 0 && !last) {
+            .unwrap_or(self.unchecked.len());
+        if self.abandoned.is_some() || (known == 0 && !last) {
             return Advance::Done;
         }
-        let until = match self.coming.get(known) {
+        let until = match self.unchecked.get(known) {
             Some(held) => held.invoked_at,
             None => now + 1,
         };
-        let mut stretch = take(&mut self.carried);
-        stretch.extend(
-            self.coming
+        let mut segment = take(&mut self.carried);
+        segment.extend(
+            self.unchecked
                 .drain(..known)
-                .filter(|held| !held.left_no_trace()),
+                .filter(|held| !held.is_ignorable()),
         );
-        // An object may never be used again.
-        if known < super::STRETCH / 2 {
-            self.coming.shrink_to_fit();
+        // Release the buffer, since the object may never be used again.
+        if known < super::SEGMENT_LEN / 2 {
+            self.unchecked.shrink_to_fit();
         }
-        self.take_from_shelf(&mut stretch);
-        stretch.sort_unstable_by_key(|held| held.invoked_at);
-        let passed = match self.pass(&stretch, until, budget, configurations) {
+        self.unpark(&mut segment);
+        segment.sort_unstable_by_key(|held| held.invoked_at);
+        let passed = match self.pass(&segment, until, budget, configurations) {
             Ok(passed) => passed,
-            Err(Limit::Memory) => return self.lose("memory ran out", &stretch),
-            Err(_) => return self.lose("time ran out", &stretch),
+            Err(Limit::Memory) => return self.abandon("memory ran out", &segment),
+            Err(_) => return self.abandon("time ran out", &segment),
         };
         match passed {
             Passed::Refuted(culprit) => {
-                Advance::Refuted(Culprit(Box::new(stretch.swap_remove(culprit))))
+                Advance::Refuted(Culprit(Box::new(segment.swap_remove(culprit))))
             }
-            Passed::Nowhere => self.lose(
-                "more ways in which operations of unknown outcome may have taken effect than could be followed",
-                &stretch,
+            Passed::Inconclusive => self.abandon(
+                "there are too many combinations of indeterminate writes",
+                &segment,
             ),
-            Passed::To(stands, thinned) => {
-                self.stands = stands;
-                self.thinned |= thinned;
+            Passed::To(frontier, discarded) => {
+                self.frontier = frontier;
+                self.discarded |= discarded;
                 self.passed = until;
-                self.keep(stretch);
+                self.keep(segment);
                 Advance::Done
             }
         }
     }
 
-    fn lose(&mut self, why: &str, stretch: &[Held]) -> Advance {
-        let from = stretch.first().map_or(0, |held| held.invocation.index);
-        self.lost = Some(format!("{why} in the operations from index {from} on"));
-        self.stands = Vec::new();
-        self.coming = VecDeque::new();
-        self.shelf = HashMap::new();
-        self.shelved = 0;
+    fn abandon(&mut self, why: &str, segment: &[BufferedOp]) -> Advance {
+        let from = segment.first().map_or(0, |held| held.invocation.index);
+        self.abandoned = Some(format!("{why} in the operations starting at index {from}"));
+        self.frontier = Vec::new();
+        self.unchecked = VecDeque::new();
+        self.parked = HashMap::new();
+        self.parked_count = 0;
         Advance::Done
     }
 
-    /// Adds what may be observed in the stretch, directly or through others on the shelf; all, if it is
-    /// not known of some operation what it observes.
-    fn take_from_shelf(&mut self, stretch: &mut Vec<Held>) {
+    /// Adds the parked operations whose values the segment may observe, directly or through other parked operations. If
+    /// any operation has no footprint, all of them are added.
+    fn unpark(&mut self, segment: &mut Vec<BufferedOp>) {
         let mut at = 0;
-        while at < stretch.len() && self.shelved > 0 {
-            let held = &stretch[at];
+        while at < segment.len() && self.parked_count > 0 {
+            let held = &segment[at];
             let event = held.completion.as_ref().map(|(_, event)| event);
             let ret = match event.map(|event| &event.phase) {
                 Some(Phase::Ok(ret)) => Some(ret),
                 _ => None,
             };
             let found = match M::footprint(&held.invocation.op, ret) {
-                None => self.shelf.drain().flat_map(|(_, held)| held).collect(),
+                None => self.parked.drain().flat_map(|(_, held)| held).collect(),
                 Some(footprint) => footprint
                     .observes
-                    .and_then(|value| self.shelf.remove(&value))
+                    .and_then(|value| self.parked.remove(&value))
                     .unwrap_or_default(),
             };
-            self.shelved -= found.len();
-            stretch.extend(found);
+            self.parked_count -= found.len();
+            segment.extend(found);
             at += 1;
         }
     }
 
-    /// Sorts out which operations are of interest later.
-    fn keep(&mut self, stretch: Vec<Held>) {
-        let mut settled: Vec<u64> = Vec::with_capacity(stretch.len());
-        for held in stretch {
-            let done = |stand: &Stand<M>| stand.done.binary_search(&held.invoked_at).is_ok();
+    /// Keeps the operations that later segments still need, and drops the rest.
+    fn keep(&mut self, segment: Vec<BufferedOp>) {
+        let mut settled: Vec<u64> = Vec::with_capacity(segment.len());
+        for held in segment {
+            let done =
+                |saved: &SavedConfiguration<M>| saved.done.binary_search(&held.invoked_at).is_ok();
             let past = held.is_ok()
                 && held
                     .completion
                     .as_ref()
                     .is_some_and(|(at, _)| *at < self.passed);
-            if past || self.stands.iter().all(done) {
+            if past || self.frontier.iter().all(done) {
                 settled.push(held.invoked_at);
                 continue;
             }
-            if !held.is_ok() && !self.stands.iter().any(done) {
+            if !held.is_ok() && !self.frontier.iter().any(done) {
                 let footprint = M::footprint(&held.invocation.op, None);
                 if let Some(value) = footprint.and_then(|footprint| footprint.installs) {
-                    self.shelf.entry(value).or_default().push(held);
-                    self.shelved += 1;
+                    self.parked.entry(value).or_default().push(held);
+                    self.parked_count += 1;
                     continue;
                 }
             }
             self.carried.push(held);
         }
-        for stand in &mut self.stands {
-            stand
+        for saved in &mut self.frontier {
+            saved
                 .done
                 .retain(|invoked_at| settled.binary_search(invoked_at).is_err());
         }
     }
 
-    /// Passes the deadlines of a stretch before the time `until`.
+    /// Searches a segment through all deadlines before time `until`.
     fn pass(
         &self,
-        stretch: &[Held],
+        segment: &[BufferedOp],
         until: u64,
         budget: Budget,
         configurations: &mut u64,
     ) -> Result<Passed<M>, Limit> {
-        let operations: Vec<Operation<'_>> = stretch
+        let operations: Vec<Operation<'_>> = segment
             .iter()
             .map(|held| held.operation(self.passed))
             .collect();
         let states: Vec<M> = self
-            .stands
+            .frontier
             .iter()
-            .map(|stand| stand.state.clone())
+            .map(|saved| saved.state.clone())
             .collect();
-        let prepared = Entries::prepare_stretch(&operations, &states);
+        let prepared = Entries::prepare_segment(&operations, &states);
         let schedule = &prepared.entries.schedule;
         let pass = match schedule.width.max(schedule.optional_width) {
             0..=64 => Self::pass_with::<Mask<1>>,
@@ -326,36 +326,36 @@ impl<M: Model> Stream<M> {
             configurations: u64::MAX,
             tried: 0,
         };
-        let mut watch = Watch::new(limits, prepared.entries.memory());
+        let mut limiter = Limiter::new(limits, prepared.entries.memory());
         let until = until.saturating_sub(self.passed) + 1;
-        let passed = pass(self, stretch, &prepared, until, &mut watch);
-        *configurations += watch.configurations();
+        let passed = pass(self, segment, &prepared, until, &mut limiter);
+        *configurations += limiter.configurations();
         passed
     }
 
     fn pass_with<S: Slots>(
         &self,
-        stretch: &[Held],
-        prepared: &Stretch<'_, M>,
+        segment: &[BufferedOp],
+        prepared: &Segment<'_, M>,
         until: u64,
-        watch: &mut Watch,
+        limiter: &mut Limiter,
     ) -> Result<Passed<M>, Limit> {
         let schedule = &prepared.entries.schedule;
         let mut states = States::new(&prepared.entries.classes);
         let numbers = match schedule.values {
             Some(_) => prepared.values.clone(),
             None => self
-                .stands
+                .frontier
                 .iter()
-                .map(|stand| states.number(stand.state.clone()))
+                .map(|saved| states.number(saved.state.clone()))
                 .collect(),
         };
-        // Each operation of the stretch is an entry: those that are none left no trace.
-        debug_assert_eq!(stretch.len(), schedule.items.len());
-        let roots = self.stands.iter().zip(&numbers).map(|(stand, state)| {
+        // Every operation of the segment is an entry, since the ignorable ones were filtered out.
+        debug_assert_eq!(segment.len(), schedule.items.len());
+        let roots = self.frontier.iter().zip(&numbers).map(|(saved, state)| {
             let mut root = Configuration::<S>::first(*state);
-            for invoked_at in &stand.done {
-                let entry = stretch.partition_point(|held| held.invoked_at < *invoked_at);
+            for invoked_at in &saved.done {
+                let entry = segment.partition_point(|held| held.invoked_at < *invoked_at);
                 let item = &schedule.items[entry];
                 match item.deadline {
                     NEVER => root.used.insert(item.slot),
@@ -370,19 +370,19 @@ impl<M: Model> Stream<M> {
             .partition_point(|entry| u64::from(schedule.item(*entry).deadline) < until)
             as u32;
         let mut moves = Moves::new(schedule, &mut states, false);
-        let mut breadth = Breadth::new(&mut moves, roots, false, ALTERNATIVES_MAX, watch);
+        let mut breadth = Breadth::new(&mut moves, roots, false, MAX_ALTERNATIVES, limiter);
         if !breadth.advance(end)? {
-            if self.thinned || breadth.thinned() {
-                return Ok(Passed::Nowhere);
+            if self.discarded || breadth.discarded() {
+                return Ok(Passed::Inconclusive);
             }
             let culprit = schedule.order[breadth.reached() as usize];
             return Ok(Passed::Refuted(culprit as usize));
         }
-        let thinned = breadth.thinned();
+        let discarded = breadth.discarded();
         let configurations = breadth.into_configurations();
         let reached: Vec<M> = match &schedule.values {
             Some(values) => holding(
-                self.stands.iter().map(|stand| &stand.state),
+                self.frontier.iter().map(|saved| &saved.state),
                 prepared,
                 values,
                 &configurations,
@@ -392,7 +392,7 @@ impl<M: Model> Stream<M> {
                 .map(|configuration| states.get(configuration.state).clone())
                 .collect(),
         };
-        let stands = configurations
+        let frontier = configurations
             .iter()
             .zip(reached)
             .map(|(configuration, state)| {
@@ -401,26 +401,26 @@ impl<M: Model> Stream<M> {
                     if rank < configuration.rank
                         || configuration.done.contains(schedule.item(*entry).slot)
                     {
-                        done.push(stretch[*entry as usize].invoked_at);
+                        done.push(segment[*entry as usize].invoked_at);
                     }
                 }
                 for (slot, entry) in (0..).zip(&schedule.optional) {
                     if configuration.used.contains(slot) {
-                        done.push(stretch[*entry as usize].invoked_at);
+                        done.push(segment[*entry as usize].invoked_at);
                     }
                 }
                 done.sort_unstable();
-                Stand { state, done }
+                SavedConfiguration { state, done }
             });
-        Ok(Passed::To(stands.collect(), thinned))
+        Ok(Passed::To(frontier.collect(), discarded))
     }
 }
 
-/// The states of configurations of an object that holds one value: those that it was in before, and
-/// those that operations of the stretch lead to.
+/// Reconstructs the model state of each configuration of a single-value object, from the previous states and the
+/// operations of the segment.
 fn holding<'m, M: Model + 'm, S>(
     before: impl Iterator<Item = &'m M>,
-    prepared: &Stretch<'_, M>,
+    prepared: &Segment<'_, M>,
     values: &Values,
     configurations: &[Configuration<S>],
 ) -> Vec<M> {
@@ -448,7 +448,7 @@ fn holding<'m, M: Model + 'm, S>(
         }
         assert!(
             found,
-            "a value that was reached was installed from one that was"
+            "every reached value is installed from another reached value"
         );
     }
     configurations
@@ -458,10 +458,10 @@ fn holding<'m, M: Model + 'm, S>(
 }
 
 enum Passed<M> {
-    /// Whether some stands were let go.
-    To(Vec<Stand<M>>, bool),
-    /// Nowhere from the stands that were kept.
-    Nowhere,
-    /// The place of an operation that can't take effect by its completion.
+    /// The configurations after the segment, and whether any were discarded.
+    To(Vec<SavedConfiguration<M>>, bool),
+    /// No kept configuration survived, but a discarded one might have.
+    Inconclusive,
+    /// The index of an operation that cannot be linearized by its completion.
     Refuted(usize),
 }

@@ -1,29 +1,30 @@
-//! What it means to have an order, tried out: what every shortcut is compared with. It belongs to the tests of
-//! the crate and to those beside it, and takes what it speaks of from whoever includes it.
+//! A brute-force reference checker, against which every optimization is tested.
+//!
+//! Both the unit tests and the integration tests include this file, so it imports its types from the parent module.
 
 use super::{Model, Operation};
 use std::collections::HashSet;
 
-/// Whether some order of all that succeeded and some of what is unknown is legal and keeps `precedes`: some
-/// operation that nothing precedes goes first, then the rest. What was tried is remembered as the set of
-/// operations that went before.
+/// Returns whether some legal order of all successful operations, plus any subset of the indeterminate ones, respects
+/// `precedes`. It tries each minimal operation in turn, and memoizes on the state and the set of operations already
+/// ordered.
 pub fn ordered<M: Model>(
     initial: &M,
     operations: &[Operation<'_>],
     precedes: &dyn Fn(&Operation<'_>, &Operation<'_>) -> bool,
 ) -> bool {
-    fn goes_on<M: Model>(
+    fn extend<M: Model>(
         state: &M,
-        gone: u32,
+        ordered_set: u32,
         operations: &[Operation<'_>],
         precedes: &dyn Fn(&Operation<'_>, &Operation<'_>) -> bool,
         seen: &mut HashSet<(u32, M)>,
     ) -> bool {
-        let rest = || (0..operations.len()).filter(|at| gone & (1 << at) == 0);
+        let rest = || (0..operations.len()).filter(|at| ordered_set & (1 << at) == 0);
         if !rest().any(|at| operations[at].is_ok()) {
             return true;
         }
-        if !seen.insert((gone, state.clone())) {
+        if !seen.insert((ordered_set, state.clone())) {
             return false;
         }
         rest().any(|at| {
@@ -33,15 +34,15 @@ pub fn ordered<M: Model>(
             });
             !preceded
                 && first.failure().is_none()
-                && state
-                    .step(first.op(), first.ret())
-                    .is_some_and(|next| goes_on(&next, gone | 1 << at, operations, precedes, seen))
+                && state.step(first.op(), first.ret()).is_some_and(|next| {
+                    extend(&next, ordered_set | 1 << at, operations, precedes, seen)
+                })
         })
     }
-    goes_on(initial, 0, operations, precedes, &mut HashSet::new())
+    extend(initial, 0, operations, precedes, &mut HashSet::new())
 }
 
-/// Whether there is a linearization: an order that keeps real time.
+/// Returns whether there is a legal order that respects real time.
 pub fn linearizable<M: Model>(initial: &M, operations: &[Operation<'_>]) -> bool {
     ordered(initial, operations, &|first, second| {
         first

@@ -1,4 +1,4 @@
-//! Several keys, with get, put, delete and cas: judged key by key, and as one object.
+//! Checks a store with get, put, delete and CAS both key by key and as a single object, and compares the results.
 
 use super::decide;
 use super::definition::linearizable;
@@ -10,7 +10,7 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use std::collections::BTreeMap;
 
-/// One key.
+/// The model of one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Cell(Register);
 
@@ -37,7 +37,7 @@ impl Model for Cell {
     }
 }
 
-/// All keys as one object.
+/// The model of all keys as a single object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Store(BTreeMap<Key, Cell>);
 
@@ -56,7 +56,7 @@ impl Model for Store {
     }
 }
 
-/// The events of one key with zero for nothing, as operations of a store.
+/// Converts a register event into an event on one key of a store. Zero becomes nil, and writing zero becomes a delete.
 fn on_key(key: i64, event: Event) -> Event {
     let nothing = |value: Value| match value {
         Value::Int(0) => Value::Nil,
@@ -115,7 +115,7 @@ fn store_history(rng: &mut Pcg64, shape: Shape) -> History {
 }
 
 #[test]
-fn a_store_is_judged_by_its_keys_as_it_is_as_a_whole() {
+fn checking_by_key_agrees_with_checking_the_whole_store() {
     let shape = Shape {
         initial: Some(0),
         operations: 4,
@@ -139,7 +139,7 @@ fn a_store_is_judged_by_its_keys_as_it_is_as_a_whole() {
         let whole = decide(Store::default(), &operations, true);
         assert_eq!(whole, truth, "seed {seed} as a whole: {history:#?}");
         let by_key = Linearizable::new(Cell::default(), |_| true);
-        let mut online = by_key.online(Budget::default()).with_stretch(2);
+        let mut online = by_key.online(Budget::default()).with_segment_len(2);
         for event in &history.events {
             online.observe(event);
         }
@@ -147,18 +147,16 @@ fn a_store_is_judged_by_its_keys_as_it_is_as_a_whole() {
             by_key.decide(&history, Budget::default()),
             online.finish().valid,
         ] {
-            let expected = match truth {
-                true => Validity::Valid,
-                false => Validity::Invalid,
+            let expected = if truth {
+                Validity::Valid
+            } else {
+                Validity::Invalid
             };
-            // Unknown: nothing succeeded.
+            // The verdict is unknown if no operation succeeded.
             let agrees = valid == expected || (truth && valid == Validity::Unknown);
             assert!(agrees, "seed {seed} by key: {valid} in {history:#?}");
         }
-        match truth {
-            true => good += 1,
-            false => bad += 1,
-        }
+        if truth { good += 1 } else { bad += 1 }
     }
     assert!(good > 200 && bad > 200, "{good} good, {bad} bad");
 }

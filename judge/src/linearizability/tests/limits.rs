@@ -1,4 +1,4 @@
-//! What is hard ends, and says how far it came.
+//! Tests that searches of hard histories terminate and report their progress.
 
 use super::limits;
 use super::random::{Opaque, SMALL, Shape, random_history};
@@ -14,7 +14,7 @@ use rand_pcg::Pcg64;
 use std::time::{Duration, Instant};
 
 #[test]
-fn a_limit_ends_the_search_and_says_how_far_it_came() {
+fn a_limit_stops_the_search_and_reports_its_progress() {
     let mut rng = Pcg64::seed_from_u64(1);
     let shape = Shape {
         operations: 2_000,
@@ -57,8 +57,7 @@ fn read(value: i64) -> (Op, Option<Ret>) {
     (Op::Read { key: KEY }, Some(Ret::Value(Value::Int(value))))
 }
 
-/// Groups of operations, all of a group at the same time, one group after the other. Without a result:
-/// the outcome is unknown.
+/// Builds a history of consecutive groups of concurrent operations. An operation without a result is indeterminate.
 fn groups(groups: &[Vec<(Op, Option<Ret>)>]) -> History {
     let mut events: Vec<Event> = Vec::new();
     let mut process = 0;
@@ -88,7 +87,7 @@ fn groups(groups: &[Vec<(Op, Option<Ret>)>]) -> History {
     }
 }
 
-/// The verdicts with and without knowledge of values; each is there when the budget ends.
+/// Returns the verdicts with and without footprints, and asserts that both checks respect the time budget.
 fn verdicts(history: &History, time: Duration) -> [Validity; 2] {
     let budget = Budget {
         time,
@@ -99,7 +98,7 @@ fn verdicts(history: &History, time: Duration) -> [Validity; 2] {
         Linearizable::cas_register().check(history, budget),
         Linearizable::new(Opaque(Register::default()), |_| true).check(history, budget),
     ];
-    // What a violation is explained by takes a time of its own.
+    // Explaining a violation takes additional time.
     let explained = Duration::from_secs(40);
     assert!(started.elapsed() < 2 * time + explained, "{verdicts:?}");
     verdicts.map(|verdict| verdict.valid)
@@ -107,14 +106,14 @@ fn verdicts(history: &History, time: Duration) -> [Validity; 2] {
 
 const SHORT: Duration = Duration::from_secs(2);
 
-/// Writes that all overlap, then a read of what nobody wrote: every order must be tried, unless
-/// something is known of values.
+/// Returns concurrent writes followed by a read of a value that was never written. Without footprints, the search must
+/// try every order.
 fn hard() -> History {
     groups(&[(0..14).map(write).collect(), vec![read(99)]])
 }
 
 #[test]
-fn fifty_crashed_writes_of_values_that_nobody_reads_are_no_burden() {
+fn fifty_unread_crashed_writes_are_cheap() {
     let crashed: Vec<_> = (100..150).map(crashed_write).collect();
     let good = groups(&[
         crashed.clone(),
@@ -128,7 +127,7 @@ fn fifty_crashed_writes_of_values_that_nobody_reads_are_no_burden() {
 }
 
 #[test]
-fn thirty_processes_at_once_on_one_key_end_in_a_verdict() {
+fn thirty_concurrent_processes_on_one_key_get_a_verdict() {
     let mut unique: Vec<_> = (0..15).map(write).collect();
     unique.extend((0..15).map(read));
     let good = groups(&[unique.clone(), unique.clone(), vec![read(3)]]);
@@ -145,7 +144,7 @@ fn thirty_processes_at_once_on_one_key_end_in_a_verdict() {
 }
 
 #[test]
-fn a_hundred_thousand_equal_operations_are_judged() {
+fn a_hundred_thousand_equal_operations_are_decided() {
     let many = |operation: (Op, Option<Ret>)| vec![operation; 100_000];
     for (group, read_valid, expected) in [
         (many(write(1)), 1, Validity::Valid),
@@ -170,45 +169,49 @@ fn a_hundred_thousand_equal_operations_are_judged() {
 }
 
 #[test]
-fn a_budget_too_small_gives_unknown_with_the_reason() {
+fn an_insufficient_budget_gives_unknown_with_a_reason() {
     let history = hard();
     let opaque = || Linearizable::new(Opaque(Register::default()), |_| true);
-    let roomy = Budget {
+    let ample = Budget {
         time: Duration::from_secs(600),
         memory: 1 << 30,
     };
-    assert_eq!(opaque().check(&history, roomy).valid, Validity::Invalid);
-    let hasty = opaque().check(
+    assert_eq!(opaque().check(&history, ample).valid, Validity::Invalid);
+    let no_time = opaque().check(
         &history,
         Budget {
             time: Duration::ZERO,
-            ..roomy
+            ..ample
         },
     );
-    assert_eq!(hasty.valid, Validity::Unknown);
-    assert!(hasty.reason.starts_with("time ran out"), "{}", hasty.reason);
-    let cramped = opaque().check(
+    assert_eq!(no_time.valid, Validity::Unknown);
+    assert!(
+        no_time.reason.starts_with("time ran out"),
+        "{}",
+        no_time.reason
+    );
+    let low_memory = opaque().check(
         &history,
         Budget {
             memory: 100 << 10,
-            ..roomy
+            ..ample
         },
     );
-    assert_eq!(cramped.valid, Validity::Unknown);
+    assert_eq!(low_memory.valid, Validity::Unknown);
     assert!(
-        cramped
+        low_memory
             .reason
             .starts_with("memory ran out with 1 of 1 objects"),
         "{}",
-        cramped.reason
+        low_memory.reason
     );
-    // What is known of values needs neither.
-    let cramped = Linearizable::cas_register().check(
+    // With footprints, the history is refuted without a search and needs little memory.
+    let low_memory = Linearizable::cas_register().check(
         &history,
         Budget {
             memory: 100 << 10,
-            ..roomy
+            ..ample
         },
     );
-    assert_eq!(cramped.valid, Validity::Invalid);
+    assert_eq!(low_memory.valid, Validity::Invalid);
 }

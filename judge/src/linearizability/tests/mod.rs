@@ -1,4 +1,4 @@
-//! The search against the definition: every order of every choice of operations, for small histories.
+//! Compares the search with the brute-force definition on small random histories.
 
 mod definition;
 mod key_value;
@@ -8,7 +8,7 @@ mod reasons;
 
 use super::Linearizable;
 use super::entries::{Entries, NEVER};
-use super::search::{Answer, Limits, Watch, Way, search, search_one_way};
+use super::search::{Answer, Limiter, Limits, Strategy, search, search_with_strategy};
 use super::slots::Mask;
 use super::states::States;
 use super::window;
@@ -47,8 +47,8 @@ fn decided<M: Model>(initial: M, prepared: &Entries<'_, M>, answer: Answer) -> b
     }
 }
 
-/// What each way to search says, with and without look-ahead, in masks and in spans; and the judgement
-/// of the history as it is recorded.
+/// Returns the result of each strategy, with and without look-ahead and with both kinds of slot sets, and the result of
+/// the online check.
 fn answers<M: Model>(initial: &M, history: &History, operations: &[Operation<'_>]) -> Vec<bool> {
     let mut answers = Vec::new();
     for look_ahead in [true, false] {
@@ -56,37 +56,39 @@ fn answers<M: Model>(initial: &M, history: &History, operations: &[Operation<'_>
         let mut prepared = Entries::prepare(operations, NEVER, initial.clone(), look_ahead);
         for wide in [false, true] {
             if wide && prepared.answer.is_none() {
-                prepared.schedule.make_crowd();
+                prepared.schedule.force_scanning();
             }
-            for way in [Way::Depth, Way::Relaxed, Way::Breadth] {
-                if way == Way::Relaxed && prepared.schedule.values.is_none() {
+            for strategy in [Strategy::Depth, Strategy::Relaxed, Strategy::Breadth] {
+                if strategy == Strategy::Relaxed && prepared.schedule.values.is_none() {
                     continue;
                 }
-                let answer = search_one_way(&prepared, way, wide, limits()).answer;
-                // The relaxed way may find that it can't tell.
-                if way != Way::Relaxed || !matches!(answer, Answer::OutOf(_)) {
+                let answer = search_with_strategy(&prepared, strategy, wide, limits()).answer;
+                // The relaxed strategy may be inconclusive.
+                if strategy != Strategy::Relaxed || !matches!(answer, Answer::OutOf(_)) {
                     answers.push(decided(initial.clone(), &prepared, answer));
                 }
             }
         }
     }
-    for stretch in [1, 3] {
+    for segment_len in [1, 3] {
         let checker = Linearizable::new(initial.clone(), |_| true);
-        let mut online = checker.online(Budget::default()).with_stretch(stretch);
+        let mut online = checker
+            .online(Budget::default())
+            .with_segment_len(segment_len);
         for event in &history.events {
             online.observe(event);
         }
         match online.finish().valid {
             Validity::Valid => answers.push(true),
             Validity::Invalid => answers.push(false),
-            // Nothing succeeded.
+            // No operation succeeded.
             Validity::Unknown => {}
         }
     }
     answers
 }
 
-/// A witness must be legal, in real-time order, and hold every operation that succeeded.
+/// Asserts that a witness is legal, respects real time, and contains every successful operation.
 fn check_witness<M: Model>(initial: M, prepared: &Entries<'_, M>, order: &[u32]) {
     let mut state = initial;
     let mut latest_call = 0;
@@ -98,7 +100,7 @@ fn check_witness<M: Model>(initial: M, prepared: &Entries<'_, M>, order: &[u32])
         if operation.is_ok() {
             assert!(
                 operation.completed_at.unwrap() >= latest_call,
-                "a witness keeps real time"
+                "a witness respects real time"
             );
         }
         latest_call = latest_call.max(operation.invoked_at);
@@ -110,7 +112,7 @@ fn check_witness<M: Model>(initial: M, prepared: &Entries<'_, M>, order: &[u32])
     }
 }
 
-/// Whether any window at all refutes.
+/// Returns whether any window refutes the history.
 fn refuted_by_a_window<M: Model>(initial: &M, operations: &[Operation<'_>]) -> bool {
     let prepared = Entries::prepare(operations, NEVER, initial.clone(), true);
     let (schedule, mut states) = (&prepared.schedule, States::<M>::new(&prepared.classes));
@@ -121,8 +123,8 @@ fn refuted_by_a_window<M: Model>(initial: &M, operations: &[Operation<'_>]) -> b
     let windows = ranks().flat_map(|last| (0..=last).map(move |first| (first, last)));
     windows.into_iter().any(|(first, last)| {
         let window = window::cut_out(&prepared.entries, schedule, values, first, last);
-        let mut watch = Watch::new(limits(), 0);
-        window::possible::<Mask<1>>(&window, &mut states, &mut watch) == Ok(false)
+        let mut limiter = Limiter::new(limits(), 0);
+        window::possible::<Mask<1>>(&window, &mut states, &mut limiter) == Ok(false)
     })
 }
 
@@ -143,7 +145,7 @@ fn compare(shape: Shape) {
         } else {
             let register = Register::holding(shape.initial());
             let mut all = answers(&register, &history, &operations);
-            // All windows of a history are many.
+            // A history has many windows, so try them only for some seeds.
             if seed % 4 == 0 && refuted_by_a_window(&register, &operations) {
                 all.push(false);
             }
@@ -159,7 +161,7 @@ fn compare(shape: Shape) {
             bad += 1;
         }
     }
-    // Both must occur, or the comparison shows little.
+    // The comparison is meaningful only if both outcomes occur.
     assert!(
         good > cases / 20 && bad > cases / 20,
         "{good} good, {bad} bad"
@@ -180,7 +182,7 @@ fn the_search_agrees_with_the_definition_where_values_are_unique() {
 }
 
 #[test]
-fn the_search_agrees_with_the_definition_where_much_is_unknown() {
+fn the_search_agrees_with_the_definition_with_many_indeterminate_operations() {
     compare(Shape {
         info: 45,
         wrong: 30,
@@ -196,7 +198,7 @@ fn the_search_agrees_with_the_definition_where_much_is_unknown() {
 }
 
 #[test]
-fn the_search_agrees_with_the_definition_where_all_is_concurrent() {
+fn the_search_agrees_with_the_definition_under_high_concurrency() {
     compare(Shape {
         processes: 6,
         wrong: 30,
@@ -212,7 +214,7 @@ fn the_search_agrees_with_the_definition_where_all_is_concurrent() {
 }
 
 #[test]
-fn the_search_agrees_with_the_definition_for_a_state_that_is_no_value() {
+fn the_search_agrees_with_the_definition_for_a_list() {
     compare(Shape {
         lists: true,
         info: 20,
@@ -222,7 +224,7 @@ fn the_search_agrees_with_the_definition_for_a_state_that_is_no_value() {
 }
 
 #[test]
-fn the_search_agrees_with_the_definition_where_the_first_value_is_written_again() {
+fn the_search_agrees_with_the_definition_where_the_initial_value_is_rewritten() {
     let shape = Shape {
         initial: Some(0),
         ..SMALL
@@ -235,7 +237,7 @@ fn the_search_agrees_with_the_definition_where_the_first_value_is_written_again(
 }
 
 #[test]
-fn the_search_agrees_with_the_definition_where_most_is_a_cas_of_unknown_outcome() {
+fn the_search_agrees_with_the_definition_with_many_indeterminate_cas() {
     let shape = Shape {
         operations: 12,
         processes: 4,
@@ -253,7 +255,7 @@ fn the_search_agrees_with_the_definition_where_most_is_a_cas_of_unknown_outcome(
 }
 
 #[test]
-fn larger_histories_are_judged_alike_with_and_without_look_ahead() {
+fn look_ahead_does_not_change_the_verdict_of_larger_histories() {
     for values in [None, Some(5)] {
         let shape = Shape {
             operations: 40,

@@ -1,11 +1,11 @@
-//! Small random histories.
+//! Generates small random histories.
 
 use crate::model::{Model, Register};
 use crate::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// A register without footprints, so that the search knows nothing of values.
+/// A register without footprints, which disables the optimizations based on values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Opaque(pub Register);
 
@@ -15,7 +15,7 @@ impl Model for Opaque {
     }
 }
 
-/// A list that is appended to and read: a model whose state is no single value.
+/// An append-only list, as an example of a model whose state is not a single value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Log(Vec<i64>);
 
@@ -35,11 +35,11 @@ impl Model for Log {
 
 #[derive(Clone, Copy)]
 pub struct Shape {
-    /// What the register holds at first; `None`: nil.
+    /// The initial value of the register. `None` means nil.
     pub initial: Option<i64>,
     pub operations: usize,
     pub processes: u64,
-    /// `None`: every written value is new.
+    /// Number of distinct values to write. `None` makes every value unique.
     pub values: Option<i64>,
     pub cas: u32,
     pub info: u32,
@@ -53,7 +53,7 @@ impl Shape {
     }
 }
 
-/// A history of an atomic object that sometimes gives a wrong answer.
+/// Generates a history of an atomic object that sometimes returns a wrong result.
 pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
     struct Open {
         process: u64,

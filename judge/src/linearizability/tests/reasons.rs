@@ -1,4 +1,4 @@
-//! To say why there is no linearization takes no more work than to see that there is one.
+//! Tests that explaining a violation takes about as little work as checking a valid history.
 
 use crate::generate::{self, Kind, Planted};
 use crate::history::Operation;
@@ -10,7 +10,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A model that counts the steps that are tried.
+/// Wraps a model and counts the steps tried.
 #[derive(Clone, Debug)]
 struct Counted<M> {
     state: M,
@@ -51,7 +51,7 @@ impl<M: Model> Model for Counted<M> {
     }
 }
 
-/// Steps that it takes to judge and explain a history of this kind with a violation in the middle.
+/// Returns the number of model steps needed to check and explain a history with a violation in the middle.
 fn steps<M: Model + 'static>(model: M, kind: Kind, planted: Planted, operations: usize) -> u64 {
     let wanted = generate::History {
         model: kind,
@@ -75,7 +75,7 @@ fn steps<M: Model + 'static>(model: M, kind: Kind, planted: Planted, operations:
 }
 
 #[test]
-fn a_reason_takes_a_few_steps_for_each_operation() {
+fn an_explanation_takes_a_few_steps_per_operation() {
     use Planted::{LostWrite, Reorder};
     let operations = 60;
     let all = [
@@ -86,9 +86,9 @@ fn a_reason_takes_a_few_steps_for_each_operation() {
         steps(Set::default(), Kind::Set, LostWrite, operations),
         steps(Counter::default(), Kind::Counter, LostWrite, operations),
     ];
-    let most = 10_000 + 100 * operations as u64;
+    let max_steps = 10_000 + 100 * operations as u64;
     assert!(
-        all.into_iter().all(|one| one < most),
+        all.into_iter().all(|one| one < max_steps),
         "{operations}: {all:?}"
     );
 }

@@ -1,38 +1,38 @@
-//! Read committed, read atomic and causal consistency of sessions, as dbcop, Plume and AWDIT judge them (Biswas and Enea,
-//! "On the Complexity of Checking Transactional Consistency", 2019).
+//! Checks read committed, read atomic and causal consistency with sessions, as defined by dbcop, Plume and AWDIT
+//! (Biswas and Enea, "On the Complexity of Checking Transactional Consistency", 2019).
 //!
-//! All transactions commit in one order, which keeps that of each session and has writers before their readers. Whoever
-//! reads a register gets the version that is last in this order among those of the transactions that it has *seen*. What
-//! it has seen does not depend on the order, so nothing is searched: each such writer must commit before the one that was
-//! read, and an order exists unless all these demands form a cycle.
+//! There must be a total commit order that respects session order and puts writers before their readers. A read must
+//! return the latest version, in that order, among the transactions that the reader has *observed*. The observed set
+//! does not depend on the commit order, so no search is needed: each observed writer must commit before the writer that
+//! was read, and a commit order exists unless these constraints form a cycle.
 
-mod demands;
+mod constraints;
 #[cfg(feature = "formats")]
 mod table;
 
-use super::infer::{Doubts, Evidence, Sightings, registers, time};
-use super::intern::{self, Action, KeyId, Transactions, TxnId, Unfit};
+use super::infer::{Ambiguities, Detected, Evidence, registers, time};
+use super::intern::{self, Action, CheckError, KeyId, Transactions, TxnId};
 use super::order::Versions;
 use super::{Datatype, Name};
 use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
 use crate::{Budget, Checker, History, Op, Ret, Verdict};
-use demands::{Accesses, Names, Violation};
+use constraints::{Accesses, Names, Violation};
 use rustc_hash::FxHashMap;
 
-/// Judges transactions of registers. The levels differ in what a read has seen.
+/// A checker for register transactions. The levels differ in which transactions a read has observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommitOrder {
-    /// All from which its transaction had read before.
+    /// A read observes the writers that its transaction has already read from.
     ReadCommitted,
-    /// All from which its transaction read, and all before that in its session.
+    /// A read observes all writers that its transaction reads from, and the earlier transactions of its session.
     ReadAtomic,
-    /// The same, and all that those had seen.
+    /// The transitive closure of what `ReadAtomic` observes.
     Causal,
 }
 
 impl CommitOrder {
-    /// Such as `rw-register=session-causal`.
+    /// Looks up a level by the two parts of a name such as `rw-register=session-causal`.
     pub fn by_name(datatype: &str, level: &str) -> Option<Self> {
         let mut all = [Self::ReadCommitted, Self::ReadAtomic, Self::Causal].into_iter();
         all.find(|known| known.name() == datatype && known.level() == level)
@@ -46,11 +46,11 @@ impl CommitOrder {
         }
     }
 
-    fn judge(self, history: &History, meter: &mut Meter) -> Result<Verdict, Unfit> {
-        let mut transactions = Transactions::of(history, Datatype::RwRegister, meter)?;
-        let (mut sightings, mut doubts) = (Sightings::default(), Doubts::default());
-        let data = registers::infer(&mut transactions, &mut sightings, &mut doubts, meter)?;
-        let violation = match wrong_read(data.transactions(), &sightings) {
+    fn run_check(self, history: &History, meter: &mut Meter) -> Result<Verdict, CheckError> {
+        let mut transactions = Transactions::from_history(history, Datatype::RwRegister, meter)?;
+        let (mut detected, mut ambiguities) = (Detected::default(), Ambiguities::default());
+        let data = registers::infer(&mut transactions, &mut detected, &mut ambiguities, meter)?;
+        let violation = match wrong_read(data.transactions(), &detected) {
             None => accesses(&data, &data.versions(meter)?, true, meter)?
                 .violation(self, &data, meter)?,
             wrong => wrong,
@@ -60,7 +60,7 @@ impl CommitOrder {
         let verdict = match violation {
             Some(violation) => self.violated(violation),
             None if committed == 0 => Verdict::unknown("no rw-register transaction was committed"),
-            None if doubts.count > 0 => Verdict::unknown(doubts.why),
+            None if ambiguities.count > 0 => Verdict::unknown(ambiguities.why),
             None => Verdict::valid(),
         };
         Ok(verdict
@@ -68,10 +68,10 @@ impl CommitOrder {
             .with("committed", committed))
     }
 
-    /// Returns whether it finds a commit order that satisfies the level without its demands on sessions.
+    /// Returns whether some commit order satisfies this level without its session constraints.
     ///
-    /// The vector clocks of causal consistency grow with the sessions, so that level keeps them: it then demands more,
-    /// and `false` proves nothing.
+    /// Causal consistency keeps the sessions, because its vector clocks grow with their number. That check is stricter
+    /// than necessary, so `false` proves nothing.
     pub(super) fn holds_without_sessions(
         self,
         data: &impl Evidence,
@@ -87,10 +87,10 @@ impl CommitOrder {
     }
 }
 
-/// A read of what was never committed, or of anything but what its own transaction wrote last.
-fn wrong_read(transactions: &Transactions<'_>, sightings: &Sightings) -> Option<Violation> {
+/// Finds a read of a value that was never committed, or a read that misses its own transaction's latest write.
+fn wrong_read(transactions: &Transactions<'_>, detected: &Detected) -> Option<Violation> {
     let forbidden = [Name::GarbageRead, Name::G1a, Name::G1b, Name::FutureRead];
-    if let Some(anomaly) = sightings
+    if let Some(anomaly) = detected
         .shown
         .iter()
         .find(|one| forbidden.contains(&one.name))
@@ -117,7 +117,7 @@ fn wrong_read(transactions: &Transactions<'_>, sightings: &Sightings) -> Option<
     None
 }
 
-/// Without `has_sessions`, each transaction is a session of its own.
+/// Collects the reads and writes. If `has_sessions` is false, each transaction gets a session of its own.
 fn accesses(
     data: &impl Evidence,
     versions: &Versions,
@@ -196,9 +196,9 @@ impl Checker for CommitOrder {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        let verdict = self.judge(history, &mut Meter::new(budget));
+        let verdict = self.run_check(history, &mut Meter::new(budget));
         verdict
-            .unwrap_or_else(|unfit| Verdict::unknown(unfit.to_string()))
+            .unwrap_or_else(|cause| Verdict::unknown(cause.to_string()))
             .with("model", self.level())
     }
 }

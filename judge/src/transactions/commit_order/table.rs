@@ -1,7 +1,7 @@
-//! Judges a file of sessions from its table of steps, which takes a fifth of the memory of its history.
+//! Checks a session file directly from its table of steps, which needs a fifth of the memory of a full history.
 
 use super::CommitOrder;
-use super::demands::{Accesses, Names};
+use super::constraints::{Accesses, Names};
 use crate::formats::sessions::{Step, Table};
 use crate::graph::Rows;
 use crate::meter::Meter;
@@ -9,11 +9,11 @@ use crate::{Budget, Verdict};
 use rustc_hash::FxHashMap;
 
 struct Named {
-    /// Of each transaction: the index of its invocation, and its session.
+    /// The invocation index and the session of each transaction.
     transactions: Vec<(u64, u32)>,
     keys: Vec<i64>,
-    /// What each left in its registers, sorted.
-    left: Rows<(u32, i64)>,
+    /// The final value that each transaction wrote to each register, sorted.
+    final_writes: Rows<(u32, i64)>,
 }
 
 impl Names for Named {
@@ -30,18 +30,19 @@ impl Names for Named {
     }
 
     fn value(&self, writer: u32, key: u32) -> String {
-        let left = self.left.row(writer);
-        left[left.partition_point(|(other, _)| *other < key)]
+        let final_writes = self.final_writes.row(writer);
+        final_writes[final_writes.partition_point(|(other, _)| *other < key)]
             .1
             .to_string()
     }
 }
 
-/// The writer of a value that no other transaction may read.
+/// Marks a value that no other transaction may read: an aborted or intermediate write.
 const HIDDEN: u32 = u32::MAX;
 
 impl CommitOrder {
-    /// `None` where a value is written twice, or a read is wrong by itself: it takes the history to tell of these.
+    /// Checks the table. Returns `None` if a value is written twice or a read is invalid on its own, because reporting
+    /// those cases needs the full history.
     pub(crate) fn check_table(self, table: Table, budget: Budget) -> Option<Verdict> {
         let (committed, aborted) = (table.transactions.len(), table.aborted.len());
         let meter = &mut Meter::new(budget);
@@ -69,9 +70,9 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
             .iter()
             .map(|step| ((step.key, step.value), HIDDEN)),
     );
-    // Of each register: who wrote it last, and what.
+    // The last writer of each register, and the value it wrote.
     let mut own = vec![(HIDDEN, 0); table.keys.len()];
-    let mut left = Rows::new();
+    let mut final_writes = Rows::new();
     for txn in 0..initial {
         for &Step { key, value, .. } in table.steps(txn).iter().rev().filter(|step| step.is_write())
         {
@@ -83,12 +84,12 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
                 return None;
             }
             if is_last {
-                left.push((key, value));
+                final_writes.push((key, value));
             }
         }
-        left.end_row();
+        final_writes.end_row();
     }
-    left.sort_each();
+    final_writes.sort_each();
     own.fill((HIDDEN, 0));
     let mut reads = Rows::new();
     for txn in 0..initial {
@@ -112,7 +113,12 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
     let sessions = (0..)
         .zip(&table.transactions)
         .map(|(txn, one)| (one.session, txn));
-    let writes = (0..initial).flat_map(|txn| left.row(txn).iter().map(move |(key, _)| (txn, *key)));
+    let writes = (0..initial).flat_map(|txn| {
+        final_writes
+            .row(txn)
+            .iter()
+            .map(move |(key, _)| (txn, *key))
+    });
     let accesses = Accesses {
         sessions: Rows::of(table.lengths.len(), sessions),
         writes: Rows::of(reads.count(), writes),
@@ -129,7 +135,7 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
         Named {
             transactions,
             keys: table.keys,
-            left,
+            final_writes,
         },
     ))
 }

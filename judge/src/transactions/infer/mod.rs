@@ -1,7 +1,7 @@
-//! What the values that transactions read tell of their order.
+//! Infers the order of transactions from the values that they read.
 //!
-//! [`lists`] and [`registers`] find the order of each object's versions, the anomalies that show without
-//! a cycle, and the dependencies ww, wr and rw; [`time`] adds the order of processes and of real time.
+//! [`lists`] and [`registers`] infer each object's version order, the anomalies that are not cycles, and the ww, wr and
+//! rw dependencies. [`time`] adds process order and real-time order.
 
 pub(super) mod lists;
 pub(super) mod registers;
@@ -15,42 +15,42 @@ use super::witness::Anomaly;
 use crate::meter::{Exhausted, Meter};
 use std::collections::BTreeMap;
 
-/// So many of each anomaly are described; the others are counted.
+/// Maximum number of anomalies of each name to describe. The rest are only counted.
 pub(super) const SHOWN_PER_NAME: usize = 8;
 
-/// The anomalies found.
+/// The anomalies found that are not dependency cycles.
 #[derive(Debug, Default)]
-pub(super) struct Sightings {
+pub(super) struct Detected {
     pub counts: BTreeMap<Name, u64>,
     pub shown: Vec<Anomaly>,
 }
 
-impl Sightings {
-    /// Counts an anomaly, and describes it unless there are many of its name.
+impl Detected {
+    /// Counts an anomaly, and describes it unless [`SHOWN_PER_NAME`] of its name were already described.
     pub fn add(
         &mut self,
         name: Name,
         all: &Transactions<'_>,
-        concerned: &[TxnId],
+        involved: &[TxnId],
         why: impl FnOnce() -> String,
     ) {
         let count = self.counts.entry(name).or_default();
         *count += 1;
         if *count <= SHOWN_PER_NAME as u64 {
-            self.shown.push(all.anomaly(name, concerned, why()));
+            self.shown.push(all.anomaly(name, involved, why()));
         }
     }
 }
 
-/// What makes it impossible to call a history valid.
+/// Ambiguities that prevent a valid verdict, such as reads whose writer cannot be identified.
 #[derive(Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct Ambiguities {
     pub count: u64,
-    /// The first of them.
+    /// A description of the first ambiguity.
     pub why: String,
 }
 
-impl Doubts {
+impl Ambiguities {
     pub fn add(&mut self, why: impl FnOnce() -> String) {
         if self.count == 0 {
             self.why = why();
@@ -59,22 +59,22 @@ impl Doubts {
     }
 }
 
-/// Which transactions precede which because of what they read and wrote.
+/// The dependencies and versions inferred from the reads and writes of one datatype.
 pub(super) trait Evidence {
     fn transactions(&self) -> &Transactions<'_>;
 
-    /// Adds the dependencies that the data show.
+    /// Adds the data dependencies to the graph.
     fn add_edges(&self, graph: &mut Builder, meter: &mut Meter) -> Result<(), Exhausted>;
 
-    /// What shows a dependency by itself.
+    /// Describes the direct evidence for a dependency, if there is any.
     fn why(&self, from: TxnId, to: TxnId, kind: Kinds) -> Option<String>;
 
-    /// What a transaction that happened read that others wrote, step by step.
+    /// Appends a transaction's reads of other transactions' writes or of the initial state, in program order.
     fn reads(&self, id: TxnId, into: &mut Vec<Read>);
 
-    /// The versions of all objects.
+    /// Returns the versions of all objects.
     fn versions(&self, meter: &mut Meter) -> Result<Versions, Exhausted>;
 
-    /// What a transaction left in an object, in words.
+    /// Formats the last value that a transaction wrote to an object.
     fn written(&self, id: TxnId, key: KeyId) -> String;
 }

@@ -1,11 +1,10 @@
-//! The orders of processes and of real time, each with a number of edges that grows with the number of
-//! transactions and not with its square.
+//! Adds process order and real-time order to the graph, each with a linear number of edges.
 //!
-//! Real time is an interval order: one transaction precedes another if it was completed before the other
-//! was invoked. Its transitive reduction can still have an edge for each pair (n transactions are
-//! completed, then n are invoked). So a chain of junctions stands for the moments between a completion
-//! and the next invocation: a transaction leads to the moment after its completion, every moment to the
-//! next, and a moment to what is invoked before the next completion.
+//! Real-time order is an interval order: one transaction precedes another if it completed before the other was invoked.
+//! Even its transitive reduction can be quadratic (n transactions complete, then n are invoked). A chain of junction
+//! nodes therefore represents the instants between a completion and the next invocation. A transaction points to the
+//! instant after its completion, and each instant points to the next instant and to the transactions invoked before the
+//! next completion.
 
 use super::super::anomalies::Scope;
 use super::super::graph::{Builder, Node, PROCESS, REALTIME, VIA};
@@ -32,13 +31,14 @@ pub(in super::super) fn add(
     graph.settle(meter)
 }
 
-/// The nodes from which a transaction leads to later ones, and to which earlier ones lead.
+/// Maps a transaction to the graph node for its outgoing edges (`leave`) and for its incoming edges (`enter`).
 pub(in super::super) struct Ends<F, G> {
     pub leave: F,
     pub enter: G,
 }
 
-/// Adds only what counts in a scope, and only for some transactions, given in order: all of them happened.
+/// Adds the ordering edges of `scope` between the given transactions, which must be sorted and must all have taken
+/// effect.
 pub(in super::super) fn add_for(
     scope: Scope,
     transactions: &Transactions<'_>,
@@ -56,7 +56,7 @@ pub(in super::super) fn add_for(
     }
 }
 
-/// All transactions that happened.
+/// Returns all transactions that are known to have taken effect.
 pub(in super::super) fn happened(
     transactions: &Transactions<'_>,
 ) -> impl Iterator<Item = TxnId> + Clone {
@@ -93,28 +93,28 @@ fn add_real_time(
     let count = completions.len();
     meter.room::<(usize, TxnId)>(count)?;
     let mut completions = completions.into_iter().peekable();
-    let mut moment: Option<Node> = None;
+    let mut instant: Option<Node> = None;
     let mut is_followed = false;
     for id in some {
         meter.work(1)?;
         let invoked_at = transactions.get(id).operation.invoked_at;
         while let Some((_, before)) = completions.next_if(|(at, _)| *at < invoked_at) {
-            let now = match moment {
-                Some(moment) if !is_followed => moment,
+            let now = match instant {
+                Some(instant) if !is_followed => instant,
                 earlier => {
                     let now = graph.junction();
                     if let Some(earlier) = earlier {
                         graph.edge(earlier, now, VIA);
                     }
                     is_followed = false;
-                    moment = Some(now);
+                    instant = Some(now);
                     now
                 }
             };
             graph.edge((ends.leave)(before), now, REALTIME);
         }
-        if let Some(moment) = moment {
-            graph.edge(moment, (ends.enter)(id), VIA);
+        if let Some(instant) = instant {
+            graph.edge(instant, (ends.enter)(id), VIA);
             is_followed = true;
         }
     }
@@ -122,7 +122,8 @@ fn add_real_time(
     Ok(())
 }
 
-/// Who was completed, and where in the history, in that order. What was never completed precedes nothing.
+/// Returns the successful completions as (position in the history, transaction), sorted. A transaction without one
+/// precedes nothing in real time.
 pub(in super::super) fn completions(
     transactions: &Transactions<'_>,
     some: impl Iterator<Item = TxnId>,

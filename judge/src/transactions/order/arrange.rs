@@ -1,89 +1,89 @@
-//! Puts the moments of a part in an order that keeps all edges, and looks whether it explains what was read.
+//! Sorts the time points of a [`Subproblem`] topologically, and checks whether that order explains the reads.
 
 use super::super::graph::{Kinds, RW, WW};
-use super::law::{Held, Moments};
-use super::part::{Edge, Part};
+use super::constraints::{TimePoints, Visibility};
 use super::reach::Reach;
+use super::subproblem::{Edge, Subproblem};
 use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Two edges of which one must be.
+/// Two edges, at least one of which must hold.
 pub(super) type Choice = [(u32, u32, Kinds); 2];
 
-/// What goes on with an object while moments pass.
+/// The state of one object while the time points are being ordered.
 #[derive(Default)]
-struct Now {
-    /// Who wrote it last; by its place among the writers, counted from 1.
-    holder: usize,
-    /// Of each writer, and of nobody at first, how many are still to read what it wrote.
+struct ObjectState {
+    /// The last writer, as a 1-based index into the object's writers. 0 is the initial state.
+    last_writer: usize,
+    /// The number of pending reads of each writer's version, indexed like `last_writer`.
     to_read: Vec<u32>,
-    /// Who took a snapshot and will write it.
+    /// The transaction that has taken its snapshot and will write this object.
     writing: Option<u32>,
-    /// Moments that wait until it is free.
+    /// The time points that are blocked on this object.
     waiting: Vec<u32>,
 }
 
-/// The objects that a member uses, by place.
+/// The indices of the objects that a member accesses.
 #[derive(Default)]
 struct Uses {
     written: Vec<usize>,
-    /// With the place of who wrote what it read, as in [`Now::holder`].
+    /// Each object read, with the writer of the version that was read, encoded as in [`ObjectState::last_writer`].
     read: Vec<(usize, usize)>,
 }
 
 struct Arrangement<'p> {
-    part: &'p Part,
+    subproblem: &'p Subproblem,
     uses: Vec<Uses>,
-    now: Vec<Now>,
-    /// With what they are preferred by.
+    state: Vec<ObjectState>,
+    /// The time points whose predecessors have all been placed, keyed by preference.
     ready: BinaryHeap<Reverse<(u32, u32)>>,
 }
 
-impl Part {
-    /// The place of each moment. Whoever writes an object lets those go first who still have to read what
-    /// it holds, as long as somebody can go on.
+impl Subproblem {
+    /// Returns the position of each time point in a topological order. A writer waits for the pending readers of the
+    /// version that it overwrites, as long as some other time point can proceed.
     pub(super) fn arrange(&self, edges: &[Edge], meter: &mut Meter) -> Result<Vec<u32>, Exhausted> {
-        let moments = self.moments();
-        let mut awaited = vec![0u32; moments];
+        let points = self.points();
+        let mut in_degree = vec![0u32; points];
         for edge in edges {
-            awaited[edge.to as usize] += 1;
+            in_degree[edge.to as usize] += 1;
         }
-        let targets = Rows::of(moments, edges.iter().map(|edge| (edge.from, edge.to)));
-        let mut arrangement = Arrangement::of(self);
-        let free = (0..moments as u32).filter(|moment| awaited[*moment as usize] == 0);
-        arrangement.free(free);
-        let mut order = vec![0; moments];
-        for place in 0..moments as u32 {
-            let moment = arrangement.next(meter)?;
-            order[moment as usize] = place;
-            arrangement.pass(moment);
-            for to in targets.row(moment) {
-                awaited[*to as usize] -= 1;
-                if awaited[*to as usize] == 0 {
-                    arrangement.free([*to]);
+        let targets = Rows::of(points, edges.iter().map(|edge| (edge.from, edge.to)));
+        let mut arrangement = Arrangement::new(self);
+        let mark_ready = (0..points as u32).filter(|point| in_degree[*point as usize] == 0);
+        arrangement.mark_ready(mark_ready);
+        let mut order = vec![0; points];
+        for index in 0..points as u32 {
+            let point = arrangement.next(meter)?;
+            order[point as usize] = index;
+            arrangement.pass(point);
+            for to in targets.row(point) {
+                in_degree[*to as usize] -= 1;
+                if in_degree[*to as usize] == 0 {
+                    arrangement.mark_ready([*to]);
                 }
             }
         }
         Ok(order)
     }
 
-    /// Two edges of which one must be, and neither is in this order; none: all that was read is explained.
+    /// Returns two edges of which one must hold but neither does in `order`, or `None` if `order` explains all reads.
     pub(super) fn contradicted(
         &self,
         order: &[u32],
         reach: &Reach,
         meter: &mut Meter,
     ) -> Result<Option<Choice>, Exhausted> {
-        let moments = self.law.moments;
-        let at = |moment: u32| order[moment as usize];
+        let points = self.constraints.points;
+        let at = |point: u32| order[point as usize];
         for object in &self.objects {
             let mut writers = object.writers.clone();
-            writers.sort_unstable_by_key(|writer| at(moments.writing(*writer)));
+            writers.sort_unstable_by_key(|writer| at(points.writing(*writer)));
             meter.work(1 + (object.readings.len() + writers.len()))?;
-            if self.law.held == Held::Seen {
-                // What is seen depends on the order of all writers.
+            if self.constraints.visibility == Visibility::Seen {
+                // Visibility depends on the order of the writers, so they must be totally ordered.
                 let open = writers
                     .windows(2)
                     .find(|pair| !reach.is_before(pair[0], pair[1]));
@@ -92,8 +92,8 @@ impl Part {
                 }
                 continue;
             }
-            if moments == (Moments::Two { is_exclusive: true }) {
-                let ends = |pair: &[u32]| (moments.writing(pair[0]), moments.reading(pair[1]));
+            if points == (TimePoints::Two { is_exclusive: true }) {
+                let ends = |pair: &[u32]| (points.writing(pair[0]), points.reading(pair[1]));
                 let overlap = writers.windows(2).find(|pair| {
                     let (ended, began) = ends(pair);
                     at(ended) > at(began)
@@ -104,20 +104,20 @@ impl Part {
                 }
             }
             for reading in &object.readings {
-                let read_at = moments.reading(reading.reader);
-                let succeeding = moments.succeeding(reading.source);
-                // Those between what was read and the reader.
-                let first = writers
-                    .partition_point(|writer| at(moments.writing(*writer)) <= at(succeeding));
+                let read_at = points.reading(reading.reader);
+                let succeeding = points.succeeding(reading.source);
+                // Look for a writer between the version that was read and the reader.
+                let first =
+                    writers.partition_point(|writer| at(points.writing(*writer)) <= at(succeeding));
                 let between = writers[first..].iter();
                 let missed = between
-                    .take_while(|writer| at(moments.writing(**writer)) < at(read_at))
+                    .take_while(|writer| at(points.writing(**writer)) < at(read_at))
                     .find(|writer| {
                         let is_other = **writer != reading.source && **writer != reading.reader;
-                        is_other && reading.is_held_against(**writer)
+                        is_other && reading.must_not_miss(**writer)
                     });
                 if let Some(writer) = missed {
-                    let written_at = moments.writing(*writer);
+                    let written_at = points.writing(*writer);
                     return Ok(Some([
                         (read_at, written_at, RW),
                         (written_at, succeeding, WW),
@@ -130,102 +130,107 @@ impl Part {
 }
 
 impl<'p> Arrangement<'p> {
-    fn of(part: &'p Part) -> Self {
+    fn new(subproblem: &'p Subproblem) -> Self {
         let mut uses: Vec<Uses> = Vec::new();
-        uses.resize_with(part.members.len() + 1, Uses::default);
-        let mut now = Vec::with_capacity(part.objects.len());
-        for (place, object) in part.objects.iter().enumerate() {
+        uses.resize_with(subproblem.members.len() + 1, Uses::default);
+        let mut state = Vec::with_capacity(subproblem.objects.len());
+        for (index, object) in subproblem.objects.iter().enumerate() {
             let mut to_read = vec![0; object.writers.len() + 1];
             for writer in &object.writers {
-                uses[*writer as usize].written.push(place);
+                uses[*writer as usize].written.push(index);
             }
             for reading in &object.readings {
-                let holder = object.writers.binary_search(&reading.source);
-                let holder = holder.map_or(0, |at| at + 1);
-                uses[reading.reader as usize].read.push((place, holder));
-                to_read[holder] += 1;
+                let last_writer = object.writers.binary_search(&reading.source);
+                let last_writer = last_writer.map_or(0, |at| at + 1);
+                uses[reading.reader as usize]
+                    .read
+                    .push((index, last_writer));
+                to_read[last_writer] += 1;
             }
-            now.push(Now {
+            state.push(ObjectState {
                 to_read,
-                ..Now::default()
+                ..ObjectState::default()
             });
         }
         Self {
-            part,
+            subproblem,
             uses,
-            now,
+            state,
             ready: BinaryHeap::new(),
         }
     }
 
-    /// These may come next.
-    fn free(&mut self, moments: impl IntoIterator<Item = u32>) {
-        for moment in moments {
-            let member = self.part.law.moments.transaction(moment);
-            let preference = self.part.preference[member as usize];
-            self.ready.push(Reverse((preference, moment)));
+    /// Marks time points as ready.
+    fn mark_ready(&mut self, points: impl IntoIterator<Item = u32>) {
+        for point in points {
+            let member = self.subproblem.constraints.points.transaction(point);
+            let preference = self.subproblem.preference[member as usize];
+            self.ready.push(Reverse((preference, point)));
         }
     }
 
-    /// The next moment; one that nobody has to wait for, if there is any.
+    /// Returns the next time point, preferring one that is not blocked.
     fn next(&mut self, meter: &mut Meter) -> Result<u32, Exhausted> {
-        while let Some(Reverse((_, moment))) = self.ready.pop() {
+        while let Some(Reverse((_, point))) = self.ready.pop() {
             meter.work(2)?;
-            match self.hindered_by(moment) {
-                None => return Ok(moment),
-                Some(object) => self.now[object].waiting.push(moment),
+            match self.blocked_by(point) {
+                None => return Ok(point),
+                Some(object) => self.state[object].waiting.push(point),
             }
         }
-        let waiting = self.now.iter_mut().filter(|now| !now.waiting.is_empty());
-        let first = waiting.min_by_key(|now| now.waiting.iter().min().copied());
-        let waiting = first.map(|now| &mut now.waiting);
+        let waiting = self
+            .state
+            .iter_mut()
+            .filter(|state| !state.waiting.is_empty());
+        let first = waiting.min_by_key(|state| state.waiting.iter().min().copied());
+        let waiting = first.map(|state| &mut state.waiting);
         Ok(waiting.map_or(0, |waiting| {
             let at = (0..waiting.len()).min_by_key(|at| waiting[*at]);
             waiting.swap_remove(at.unwrap_or(0))
         }))
     }
 
-    /// The object that is not free for a moment.
-    fn hindered_by(&self, moment: u32) -> Option<usize> {
-        let moments = self.part.law.moments;
-        let member = moments.transaction(moment);
+    /// Returns the object that blocks a time point, if any.
+    fn blocked_by(&self, point: u32) -> Option<usize> {
+        let points = self.subproblem.constraints.points;
+        let member = points.transaction(point);
         let uses = &self.uses[member as usize];
-        let hinders = |place: &&usize| {
-            let now = &self.now[**place];
-            let own = uses.read.contains(&(**place, now.holder));
-            let has_read = moments != Moments::One;
-            let others = now.to_read[now.holder] - u32::from(own && !has_read);
-            let is_written = now.writing.is_some_and(|writer| writer != member);
-            (moment == moments.writing(member) && others > 0)
-                || (moment == moments.reading(member) && is_written)
+        let blocks = |index: &&usize| {
+            let state = &self.state[**index];
+            let own = uses.read.contains(&(**index, state.last_writer));
+            let has_read = points != TimePoints::One;
+            let others = state.to_read[state.last_writer] - u32::from(own && !has_read);
+            let is_written = state.writing.is_some_and(|writer| writer != member);
+            (point == points.writing(member) && others > 0)
+                || (point == points.reading(member) && is_written)
         };
-        uses.written.iter().find(hinders).copied()
+        uses.written.iter().find(blocks).copied()
     }
 
-    fn pass(&mut self, moment: u32) {
-        let moments = self.part.law.moments;
-        let member = moments.transaction(moment);
+    fn pass(&mut self, point: u32) {
+        let points = self.subproblem.constraints.points;
+        let member = points.transaction(point);
         let uses = std::mem::take(&mut self.uses[member as usize]);
-        let is_exclusive = moments == (Moments::Two { is_exclusive: true });
-        if moment == moments.reading(member) {
-            for (place, holder) in &uses.read {
-                let now = &mut self.now[*place];
-                now.to_read[*holder] -= 1;
-                let waiting = std::mem::take(&mut now.waiting);
-                self.free(waiting);
+        let is_exclusive = points == (TimePoints::Two { is_exclusive: true });
+        if point == points.reading(member) {
+            for (index, last_writer) in &uses.read {
+                let state = &mut self.state[*index];
+                state.to_read[*last_writer] -= 1;
+                let waiting = std::mem::take(&mut state.waiting);
+                self.mark_ready(waiting);
             }
-            for place in uses.written.iter().filter(|_| is_exclusive) {
-                self.now[*place].writing = Some(member);
+            for index in uses.written.iter().filter(|_| is_exclusive) {
+                self.state[*index].writing = Some(member);
             }
         }
-        if moment == moments.writing(member) {
-            for place in &uses.written {
-                let writers = &self.part.objects[*place].writers;
-                let now = &mut self.now[*place];
-                now.holder = writers.binary_search(&member).map_or(0, |at| at + 1);
-                now.writing = None;
-                let waiting = std::mem::take(&mut now.waiting);
-                self.free(waiting);
+        if point == points.writing(member) {
+            for index in &uses.written {
+                let writers = &self.subproblem.objects[*index].writers;
+                let state = &mut self.state[*index];
+                state.last_writer = writers.binary_search(&member).map_or(0, |at| at + 1);
+                state.writing = None;
+                let waiting = std::mem::take(&mut state.waiting);
+                self.mark_ready(waiting);
             }
         }
         self.uses[member as usize] = uses;

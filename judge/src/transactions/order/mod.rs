@@ -1,29 +1,29 @@
-//! Whether the versions of all objects have an order that a model allows.
+//! Decides whether the objects have a version order that a model allows.
 //!
-//! What transactions read rarely tells the whole order in which objects were written. A history is right if
-//! *some* order explains it, so it is looked for: the answer is an order, or a proof that there is none.
+//! Reads rarely determine the complete order in which an object was written. A history is valid if *some* version order
+//! explains it, so this module searches for one. The result is an order, or a proof that none exists.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | `versions` | who wrote what, and who read it |
-//! | `sweep` | executes all transactions in the course of time: mostly that is an order already |
-//! | `strict` | the same with a search, for long histories of registers |
-//! | `law` | what each model demands of an order |
-//! | `part` | some transactions with all that has to hold between them |
-//! | `search`, `reach`, `arrange` | an order for a part, or a circle of what must be |
-//! | `guess` | an order of the versions of every object, and what depends on what by it |
-//! | `knots` | mends a guess for long histories, where only few transactions are in doubt |
-//! | `proof` | the circle, as an anomaly that can be followed step by step |
+//! | `versions` | the writer and the readers of each version |
+//! | `sweep` | executes the transactions greedily in real-time order, which usually yields a valid order |
+//! | `strict` | does the same with backtracking, for long register histories |
+//! | `constraints` | what each model requires of an order |
+//! | `subproblem` | a subset of the transactions and the constraints between them |
+//! | `search`, `reach`, `arrange` | find an order for a subproblem, or a cycle of constraints |
+//! | `candidate` | a candidate version order and the dependencies that it implies |
+//! | `repair` | repairs a candidate order locally, for long histories in which few transactions are misplaced |
+//! | `proof` | turns a cycle of constraints into an anomaly with a step-by-step explanation |
 
 mod arrange;
-mod guess;
-mod knots;
-mod law;
-mod part;
+mod candidate;
+mod constraints;
 mod proof;
 mod reach;
+mod repair;
 mod search;
 mod strict;
+mod subproblem;
 mod sweep;
 mod versions;
 
@@ -35,29 +35,29 @@ use super::infer::Evidence;
 use super::intern::{Transactions, TxnId};
 use super::models::Isolation;
 use crate::meter::{Exhausted, Meter};
-use law::{Held, Law};
-use part::Part;
+use constraints::{Constraints, Visibility};
 use search::{Solution, search};
+use subproblem::Subproblem;
 
-/// What is known of a model and a history.
+/// The result of the search for a version order.
 pub(super) enum Answer {
-    /// There is an order of the versions that the model allows.
+    /// The model allows some version order.
     Allowed,
-    /// There is none.
+    /// The model allows no version order.
     Forbidden(Anomaly),
-    /// Neither was found.
+    /// The search was inconclusive.
     Open(String),
 }
 
-/// The transactions that happened, in the order in which they were executed if all is well.
+/// A plausible execution order of the transactions that took effect.
 pub(super) struct Execution {
     order: Vec<TxnId>,
-    /// Whether the order explains all that was read, each transaction at a moment between its invocation and its
-    /// completion. If not, there may be another one that does.
+    /// Whether this order explains all reads, with each transaction taking effect between its invocation and its
+    /// completion. If it does not, another order still might.
     pub explains_all: bool,
 }
 
-/// Executes the transactions one after the other.
+/// Executes the transactions serially, and checks whether the resulting order explains the reads.
 pub(super) fn execute(
     transactions: &Transactions<'_>,
     versions: &Versions,
@@ -71,33 +71,34 @@ pub(super) fn execute(
     })
 }
 
-/// Returns whether the transactions have a strictly serializable order that a search finds quickly.
+/// Returns whether a bounded search finds a strictly serializable order.
 pub(super) fn has_strict_order(
     transactions: &Transactions<'_>,
     versions: &Versions,
     meter: &mut Meter,
 ) -> Result<bool, Exhausted> {
-    let is_long = transactions.all.len() > WHOLE_MAX;
+    let is_long = transactions.all.len() > MAX_DIRECT_SIZE;
     Ok(is_long && transactions.has_time && strict::has_order(transactions, versions, meter)?)
 }
 
 /// Returns whether a commit order, which needs no search, satisfies a weak model.
 fn has_commit_order(
-    law: Law,
+    constraints: Constraints,
     data: &impl Evidence,
     versions: &Versions,
     meter: &mut Meter,
 ) -> Result<bool, Exhausted> {
-    let level = match law.held {
-        Held::EarlierSources => CommitOrder::ReadCommitted,
-        Held::Sources => CommitOrder::ReadAtomic,
-        Held::Causes => CommitOrder::Causal,
+    let level = match constraints.visibility {
+        Visibility::EarlierSources => CommitOrder::ReadCommitted,
+        Visibility::Sources => CommitOrder::ReadAtomic,
+        Visibility::Causes => CommitOrder::Causal,
         _ => return Ok(false),
     };
     meter.lend(|meter| level.holds_without_sessions(data, versions, meter))
 }
 
-/// Tries the models that imply a weak one and have a search for long histories. A violation of these proves nothing.
+/// Tries the stronger models that imply `model` and whose search scales to long histories. A violation of a stronger
+/// model proves nothing.
 fn by_stronger_model(
     model: Isolation,
     order: &[TxnId],
@@ -107,12 +108,12 @@ fn by_stronger_model(
 ) -> Result<Answer, Exhausted> {
     use Isolation::{Prefix, Serializable, SnapshotIsolation};
     let stronger = [SnapshotIsolation, Serializable, Prefix].into_iter();
-    for law in stronger
+    for constraints in stronger
         .filter(|stronger| stronger.implies(model))
-        .filter_map(Law::of)
+        .filter_map(Constraints::for_model)
     {
         if let Answer::Allowed =
-            meter.lend(|meter| knots::mend(law, order, data, versions, meter))?
+            meter.lend(|meter| repair::repair(constraints, order, data, versions, meter))?
         {
             return Ok(Answer::Allowed);
         }
@@ -121,16 +122,16 @@ fn by_stronger_model(
 }
 
 const TOO_MANY_ORDERS: &str =
-    "too many orders of what was written are possible to try them all, and none was found";
+    "no valid version order was found, and there are too many possible orders to try them all";
 
-/// So many transactions are looked at as a whole.
-const WHOLE_MAX: usize = 1_000;
+/// Maximum number of transactions that are solved directly as a single subproblem.
+const MAX_DIRECT_SIZE: usize = 1_000;
 
-/// So many are looked at as a whole if nothing else is left.
-const WHOLE_AT_LAST_MAX: usize = 12_000;
+/// Maximum number of transactions that are solved as a single subproblem when everything else is inconclusive.
+const MAX_FALLBACK_SIZE: usize = 12_000;
 
-/// Looks for an order of the versions; not for models that ask nothing of it that certain dependencies would not
-/// show. Begins with `executed`, if that is known.
+/// Searches for a version order, starting from `executed` if it is given. Returns `None` for models that the search for
+/// cycles of known dependencies already decides.
 pub(super) fn decide(
     data: &impl Evidence,
     versions: &Versions,
@@ -138,7 +139,7 @@ pub(super) fn decide(
     model: Isolation,
     meter: &mut Meter,
 ) -> Result<Option<Answer>, Exhausted> {
-    let Some(law) = Law::of(model) else {
+    let Some(constraints) = Constraints::for_model(model) else {
         return Ok(None);
     };
     let transactions = data.transactions();
@@ -147,38 +148,42 @@ pub(super) fn decide(
         .filter(|id| transactions.happened(*id))
         .collect();
     let mut answer = Answer::Open(TOO_MANY_ORDERS.to_owned());
-    if members.len() > WHOLE_MAX {
-        let is_of_registers = versions.certain.is_empty();
-        if is_of_registers && has_commit_order(law, data, versions, meter)? {
+    if members.len() > MAX_DIRECT_SIZE {
+        let is_registers = versions.certain.is_empty();
+        if is_registers && has_commit_order(constraints, data, versions, meter)? {
             return Ok(Some(Answer::Allowed));
         }
-        // Real time leaves the fewest orders open, and one that keeps it is good for every model.
-        let strict = Law::of(Isolation::StrictSerializable).unwrap_or(law);
+        // Real time allows the fewest orders, and a strictly serializable order satisfies every model.
+        let strict = Constraints::for_model(Isolation::StrictSerializable).unwrap_or(constraints);
         let order = match executed {
             Some(executed) => executed.order,
             None => sweep::sweep(transactions, versions, meter)?,
         };
-        answer = knots::mend(strict, &order, data, versions, meter)?;
-        if !matches!(answer, Answer::Allowed) && law != strict {
-            answer = match law.held {
-                Held::All => knots::mend(law, &order, data, versions, meter)?,
-                _ if members.len() > WHOLE_AT_LAST_MAX => {
+        answer = repair::repair(strict, &order, data, versions, meter)?;
+        if !matches!(answer, Answer::Allowed) && constraints != strict {
+            answer = match constraints.visibility {
+                Visibility::All => repair::repair(constraints, &order, data, versions, meter)?,
+                _ if members.len() > MAX_FALLBACK_SIZE => {
                     by_stronger_model(model, &order, data, versions, meter)?
                 }
                 _ => Answer::Open(TOO_MANY_ORDERS.to_owned()),
             };
         }
     }
-    if members.len() > WHOLE_AT_LAST_MAX || !matches!(answer, Answer::Open(_)) {
+    if members.len() > MAX_FALLBACK_SIZE || !matches!(answer, Answer::Open(_)) {
         return Ok(Some(answer));
     }
-    meter.stage("looking for an order of the versions")?;
-    let part = Part::of(law, members, data, versions, meter)?;
-    Ok(Some(match search(&part, meter)? {
+    meter.stage("searching for a version order")?;
+    let subproblem = Subproblem::new(constraints, members, data, versions, meter)?;
+    Ok(Some(match search(&subproblem, meter)? {
         Solution::Order(_) => Answer::Allowed,
-        Solution::Refuted(refutation) => {
-            Answer::Forbidden(proof::tell(&part, &refutation, data, versions, meter)?)
-        }
+        Solution::Refuted(refutation) => Answer::Forbidden(proof::explain(
+            &subproblem,
+            &refutation,
+            data,
+            versions,
+            meter,
+        )?),
         Solution::Open => answer,
     }))
 }

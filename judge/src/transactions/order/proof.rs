@@ -1,5 +1,5 @@
-//! Tells why there is no order: as few transactions as possible, in a circle, and for every dependency that
-//! had to be derived the path that it rests on.
+//! Explains why no version order exists: a cycle with as few transactions as possible, and for each derived dependency
+//! the path that implies it.
 
 use super::super::Anomaly;
 use super::super::anomalies::{Name, Scope, Shape};
@@ -7,83 +7,89 @@ use super::super::graph::{EdgeKind, Kinds, LATE_RW, RW, WW};
 use super::super::infer::Evidence;
 use super::super::intern::{KeyId, TxnId};
 use super::super::search::classify;
-use super::super::witness::{AnomalyStep, timed};
-use super::law::{Held, Law, Moments};
-use super::part::{Edge, Part, Why};
+use super::super::witness::{AnomalyStep, more_steps, timed};
+use super::constraints::{Constraints, TimePoints, Visibility};
 use super::reach::path;
 use super::search::{Refutation, Solution, search};
+use super::subproblem::{Edge, Subproblem, Why};
 use super::versions::Versions;
 use crate::meter::{Exhausted, Meter};
 use std::rc::Rc;
 
-/// Of more transactions than this none is left out to see whether the others are enough.
-const REDUCED_MAX: usize = 200;
+/// Maximum number of transactions that minimization tries to remove.
+const MAX_REMOVALS: usize = 200;
 
-/// A dependency that rests on others, which rest on others, and so on, is told down to this depth.
-const DEEPEST: usize = 12;
+/// Maximum nesting depth to which derived dependencies are explained.
+const MAX_DEPTH: usize = 12;
 
-/// Of a long path so many reasons are told in a sentence.
-const REASONS_TOLD: usize = 4;
+/// Maximum number of a path's steps to include in a sentence.
+const MAX_REASONS: usize = 4;
 
-/// The members that a refutation names.
-fn named(part: &Part, refutation: &Refutation) -> Vec<TxnId> {
-    let mut is_named = vec![false; part.members.len() + 1];
-    let mut todo: Vec<(&Refutation, Vec<u32>)> = vec![(refutation, refutation.circle.clone())];
-    while let Some((refutation, mut places)) = todo.pop() {
+/// Returns the members that a refutation mentions.
+fn named(subproblem: &Subproblem, refutation: &Refutation) -> Vec<TxnId> {
+    let mut is_named = vec![false; subproblem.members.len() + 1];
+    let mut todo: Vec<(&Refutation, Vec<u32>)> = vec![(refutation, refutation.cycle.clone())];
+    while let Some((refutation, mut indices)) = todo.pop() {
         let mut is_known = vec![false; refutation.edges.len()];
-        while let Some(place) = places.pop() {
-            if std::mem::replace(&mut is_known[place as usize], true) {
+        while let Some(edge_index) = indices.pop() {
+            if std::mem::replace(&mut is_known[edge_index as usize], true) {
                 continue;
             }
-            let edge = &refutation.edges[place as usize];
-            for moment in [edge.from, edge.to] {
-                is_named[part.law.moments.transaction(moment) as usize] = true;
+            let edge = &refutation.edges[edge_index as usize];
+            for point in [edge.from, edge.to] {
+                is_named[subproblem.constraints.points.transaction(point) as usize] = true;
             }
             match &edge.why {
-                Why::Else {
+                Why::Implied {
                     before,
                     after,
                     known,
                     ..
                 } => {
-                    for moment in [before, after] {
-                        is_named[part.law.moments.transaction(*moment) as usize] = true;
+                    for point in [before, after] {
+                        is_named[subproblem.constraints.points.transaction(*point) as usize] = true;
                     }
                     let known = &refutation.edges[..*known as usize];
-                    places.extend(path(part.moments(), known, *before, *after));
+                    indices.extend(path(subproblem.points(), known, *before, *after));
                 }
-                Why::Opposite(_, other) => todo.push((other, other.circle.clone())),
-                Why::Own | Why::Given(_) | Why::Supposed(_) => {}
+                Why::Opposite(_, other) => todo.push((other, other.cycle.clone())),
+                Why::Own | Why::Direct(_) | Why::Assumed(_) => {}
             }
         }
     }
-    let members = part.members.iter().zip(is_named);
+    let members = subproblem.members.iter().zip(is_named);
     members
         .filter(|(_, is_named)| *is_named)
         .map(|(id, _)| *id)
         .collect()
 }
 
-/// The anomaly that a refuted part shows.
-pub(super) fn tell(
-    part: &Part,
+/// Minimizes a refuted subproblem and describes it as an anomaly.
+pub(super) fn explain(
+    subproblem: &Subproblem,
     refutation: &Rc<Refutation>,
     data: &impl Evidence,
     versions: &Versions,
     meter: &mut Meter,
 ) -> Result<Anomaly, Exhausted> {
-    let mut core = named(part, refutation);
+    let mut core = named(subproblem, refutation);
     let refuted = |members: &[TxnId], meter: &mut Meter| {
-        let part = Part::of(part.law, members.to_vec(), data, versions, meter)?;
-        Ok(match search(&part, meter)? {
-            Solution::Refuted(refutation) => Some((part, refutation)),
+        let subproblem = Subproblem::new(
+            subproblem.constraints,
+            members.to_vec(),
+            data,
+            versions,
+            meter,
+        )?;
+        Ok(match search(&subproblem, meter)? {
+            Solution::Refuted(refutation) => Some((subproblem, refutation)),
             _ => None,
         })
     };
     let Some(mut smallest) = refuted(&core, meter)? else {
-        return Ok(Teller::new(part, data).anomaly(refutation));
+        return Ok(ProofBuilder::new(subproblem, data).anomaly(refutation));
     };
-    let mut at = core.len().min(REDUCED_MAX);
+    let mut at = core.len().min(MAX_REMOVALS);
     while at > 0 {
         at -= 1;
         let mut less = core.clone();
@@ -94,11 +100,11 @@ pub(super) fn tell(
             smallest = smaller;
         }
     }
-    let (part, refutation) = smallest;
-    Ok(Teller::new(&part, data).anomaly(&refutation))
+    let (subproblem, refutation) = smallest;
+    Ok(ProofBuilder::new(&subproblem, data).anomaly(&refutation))
 }
 
-/// A dependency between two members, with the path that it rests on if it had to be derived.
+/// A dependency between two members. If it is derived, `because` is the path that implies it.
 struct Link {
     from: u32,
     to: u32,
@@ -107,75 +113,77 @@ struct Link {
     because: Vec<Link>,
 }
 
-struct Teller<'p, D> {
-    part: &'p Part,
+struct ProofBuilder<'p, D> {
+    subproblem: &'p Subproblem,
     data: &'p D,
-    /// The mildest of all circles that were closed on the way: whatever the order of versions is, there is one
-    /// at least as grave.
-    mildest: (Shape, Scope),
+    /// The least severe class among the cycles in the proof. Every version order has a cycle at least this severe.
+    least_severe: (Shape, Scope),
 }
 
-impl<'p, D: Evidence> Teller<'p, D> {
-    fn new(part: &'p Part, data: &'p D) -> Self {
+impl<'p, D: Evidence> ProofBuilder<'p, D> {
+    fn new(subproblem: &'p Subproblem, data: &'p D) -> Self {
         Self {
-            part,
+            subproblem,
             data,
-            mildest: (Shape::G0, Scope::Data),
+            least_severe: (Shape::G0, Scope::Data),
         }
     }
 
     fn anomaly(mut self, refutation: &Refutation) -> Anomaly {
-        let links = self.links(refutation, &refutation.circle, 0);
+        let links = self.links(refutation, &refutation.cycle, 0);
         self.closed(&links, None);
-        let name = name(self.part.law, self.mildest);
-        let whys: Vec<&str> = links.iter().map(|link| link.why.as_str()).collect();
+        let name = name(self.subproblem.constraints, self.least_severe);
+        let sentences: Vec<&str> = links.iter().map(|link| link.why.as_str()).collect();
         Anomaly {
             name,
-            why: whys.join("; "),
+            why: sentences.join("; "),
             steps: self.steps(&links, false),
             left_out: 0,
         }
     }
 
-    /// Notes what a circle of these links is; `more` closes it.
+    /// Records the class of the cycle formed by `links` and the optional closing edge `more`.
     fn closed(&mut self, links: &[Link], more: Option<Kinds>) {
         let kinds: Vec<Kinds> = links.iter().map(|link| link.kind).chain(more).collect();
         if let Name::Cycle(shape, scope) = classify(&kinds) {
-            self.mildest = (self.mildest.0.max(shape), self.mildest.1.max(scope));
+            self.least_severe = (
+                self.least_severe.0.max(shape),
+                self.least_severe.1.max(scope),
+            );
         }
     }
 
     fn id(&self, member: u32) -> TxnId {
-        self.part.members[member as usize]
+        self.subproblem.members[member as usize]
     }
 
-    /// The dependencies that edges stand for.
-    fn links(&mut self, refutation: &Refutation, places: &[u32], depth: usize) -> Vec<Link> {
-        let moments = self.part.law.moments;
-        let nobody = self.part.nobody();
+    /// Converts edges between time points into dependencies between transactions.
+    fn links(&mut self, refutation: &Refutation, indices: &[u32], depth: usize) -> Vec<Link> {
+        let points = self.subproblem.constraints.points;
+        let initial = self.subproblem.initial();
         let mut links: Vec<Link> = Vec::new();
-        // Who read what an object held at first, though somebody had written it before.
-        let mut belated: Option<u32> = None;
-        // A circle begins behind nobody, if it leads through nobody.
-        let mut places = places.to_vec();
-        let leaves_nobody = |place: &u32| {
-            let Edge { from, to, .. } = refutation.edges[*place as usize];
-            moments.transaction(from) == nobody && moments.transaction(to) != nobody
+        // A transaction that read an object's initial state although a write preceded it.
+        let mut stale_reader: Option<u32> = None;
+        // If a cycle passes through the initial transaction, start just after it.
+        let mut indices = indices.to_vec();
+        let leaves_initial = |edge_index: &u32| {
+            let Edge { from, to, .. } = refutation.edges[*edge_index as usize];
+            points.transaction(from) == initial && points.transaction(to) != initial
         };
-        let is_circle = refutation.edges[places[0] as usize].from
-            == refutation.edges[places[places.len() - 1] as usize].to;
-        if is_circle && let Some(at) = places.iter().position(leaves_nobody) {
-            let length = places.len();
-            places.rotate_left((at + 1) % length);
+        let is_cycle = refutation.edges[indices[0] as usize].from
+            == refutation.edges[indices[indices.len() - 1] as usize].to;
+        if is_cycle && let Some(at) = indices.iter().position(leaves_initial) {
+            let length = indices.len();
+            indices.rotate_left((at + 1) % length);
         }
-        for place in places {
-            let edge = &refutation.edges[place as usize];
-            let (from, to) = (moments.transaction(edge.from), moments.transaction(edge.to));
+        for edge_index in indices {
+            let edge = &refutation.edges[edge_index as usize];
+            let (from, to) = (points.transaction(edge.from), points.transaction(edge.to));
             if from == to {
                 continue;
             }
-            if to == nobody {
-                if let Why::Else {
+            if to == initial {
+                if let Why::Implied {
                     before,
                     after,
                     known,
@@ -183,15 +191,15 @@ impl<'p, D: Evidence> Teller<'p, D> {
                 } = edge.why
                 {
                     let known = &refutation.edges[..known as usize];
-                    let path = path(self.part.moments(), known, before, after);
+                    let path = path(self.subproblem.points(), known, before, after);
                     links.extend(self.links(refutation, &path, depth));
-                    belated = Some(moments.transaction(after));
+                    stale_reader = Some(points.transaction(after));
                 }
                 continue;
             }
-            if from == nobody {
-                if let Some(reader) = belated.take() {
-                    links.push(self.given(reader, to, RW));
+            if from == initial {
+                if let Some(reader) = stale_reader.take() {
+                    links.push(self.direct_link(reader, to, RW));
                 }
                 continue;
             }
@@ -201,7 +209,7 @@ impl<'p, D: Evidence> Teller<'p, D> {
         links
     }
 
-    fn given(&self, from: u32, to: u32, kind: Kinds) -> Link {
+    fn direct_link(&self, from: u32, to: u32, kind: Kinds) -> Link {
         let (first, second) = (self.id(from), self.id(to));
         let why = timed(self.data.transactions(), first, second, kind);
         let why = why.or_else(|| self.data.why(first, second, kind));
@@ -222,13 +230,13 @@ impl<'p, D: Evidence> Teller<'p, D> {
         depth: usize,
     ) -> Link {
         let kind = match edge.why {
-            Why::Given(kind) => return self.given(from, to, kind),
-            Why::Else { kind, .. } | Why::Supposed(kind) | Why::Opposite(kind, _) => kind,
+            Why::Direct(kind) => return self.direct_link(from, to, kind),
+            Why::Implied { kind, .. } | Why::Assumed(kind) | Why::Opposite(kind, _) => kind,
             Why::Own => WW,
         };
-        // What shows by itself needs no path.
+        // A dependency with direct evidence needs no path.
         let has_time = self.data.transactions().has_time;
-        let time = match self.part.law.scope {
+        let time = match self.subproblem.constraints.scope {
             Scope::Realtime if has_time => Some(LATE_RW),
             _ => None,
         };
@@ -247,21 +255,23 @@ impl<'p, D: Evidence> Teller<'p, D> {
             }
         }
         let (why, because) = match &edge.why {
-            Why::Else {
+            Why::Implied {
                 before,
                 after,
                 known,
                 ..
             } => {
                 let known = &refutation.edges[..*known as usize];
-                let path = path(self.part.moments(), known, *before, *after);
-                let is_told = depth < DEEPEST && !path.is_empty();
-                let because = match is_told {
-                    true => self.links(refutation, &path, depth + 1),
-                    false => Vec::new(),
+                let path = path(self.subproblem.points(), known, *before, *after);
+                let is_explained = depth < MAX_DEPTH && !path.is_empty();
+                let because = if is_explained {
+                    self.links(refutation, &path, depth + 1)
+                } else {
+                    Vec::new()
                 };
-                // Who wrote later, or who had missed it.
-                let is_ww = kind == RW || self.part.law.moments.transaction(*after) == to;
+                // The closing edge is either the later write (ww) or the read that missed it (rw).
+                let is_ww =
+                    kind == RW || self.subproblem.constraints.points.transaction(*after) == to;
                 self.closed(&because, Some(if is_ww { WW } else { RW }));
                 (
                     self.derived(kind, (from, to), (*before, *after), &because),
@@ -269,13 +279,14 @@ impl<'p, D: Evidence> Teller<'p, D> {
                 )
             }
             Why::Opposite(_, other) => {
-                let because = match depth < DEEPEST {
-                    true => self.links(other, &other.circle, depth + 1),
-                    false => Vec::new(),
+                let because = if depth < MAX_DEPTH {
+                    self.links(other, &other.cycle, depth + 1)
+                } else {
+                    Vec::new()
                 };
                 self.closed(&because, None);
                 let why = format!(
-                    "{} comes before {}, or else there is another circle",
+                    "{} comes before {}, because the opposite order forms another cycle",
                     self.name(from),
                     self.name(to)
                 );
@@ -300,13 +311,14 @@ impl<'p, D: Evidence> Teller<'p, D> {
     }
 
     fn name(&self, member: u32) -> String {
-        match member == self.part.nobody() {
-            true => "nobody".to_owned(),
-            false => self.data.transactions().name(self.id(member)),
+        if member == self.subproblem.initial() {
+            "the initial state".to_owned()
+        } else {
+            self.data.transactions().name(self.id(member))
         }
     }
 
-    /// The sentence for a derived dependency.
+    /// Returns the sentence that explains a derived dependency.
     fn derived(
         &self,
         kind: Kinds,
@@ -314,25 +326,25 @@ impl<'p, D: Evidence> Teller<'p, D> {
         (before, after): (u32, u32),
         because: &[Link],
     ) -> String {
-        let moments = self.part.law.moments;
-        let (before, after) = (moments.transaction(before), moments.transaction(after));
+        let points = self.subproblem.constraints.points;
+        let (before, after) = (points.transaction(before), points.transaction(after));
         let wrote = |member: u32, key: KeyId| self.data.written(self.id(member), key);
         let reasons: Vec<&str> = because
             .iter()
-            .take(REASONS_TOLD)
+            .take(MAX_REASONS)
             .map(|one| &*one.why)
             .collect();
-        let more = match because.len().checked_sub(REASONS_TOLD) {
-            Some(more @ 1..) => format!("; and {more} steps more"),
+        let more = match because.len().checked_sub(MAX_REASONS) {
+            Some(more @ 1..) => format!("; and {}", more_steps(more)),
             _ => String::new(),
         };
         let short = format!(" ({}{more})", reasons.join("; "));
         let (first, second) = (self.name(from), self.name(to));
-        for object in &self.part.objects {
+        for object in &self.subproblem.objects {
             let name = self.data.transactions().keys[object.key.at()];
             let has_read = |reader: u32, source: u32| {
                 let same =
-                    |one: &super::part::Reading| (one.reader, one.source) == (reader, source);
+                    |one: &super::subproblem::Reading| (one.reader, one.source) == (reader, source);
                 object.readings.iter().any(same)
             };
             let writes = |member: u32| object.writers.contains(&member);
@@ -354,14 +366,14 @@ impl<'p, D: Evidence> Teller<'p, D> {
             }
             if kind == WW && to == after && writes(from) && writes(to) {
                 return format!(
-                    "{first} and {second} both wrote {name}, and {second} was not there yet when {first} began{short}"
+                    "{first} and {second} both wrote {name}, and {second} had not yet committed when {first} began{short}"
                 );
             }
         }
         format!("{first} comes before {second}{short}")
     }
 
-    /// `is_path`: the last link leads to a step of its own.
+    /// Converts links into steps. If `is_path` is set, the target of the last link gets a step of its own.
     fn steps(&self, links: &[Link], is_path: bool) -> Vec<AnomalyStep> {
         let transactions = self.data.transactions();
         let step = |member: u32| AnomalyStep {
@@ -373,12 +385,12 @@ impl<'p, D: Evidence> Teller<'p, D> {
         };
         let mut steps: Vec<AnomalyStep> = Vec::new();
         for link in links {
-            let is_circle = link.because.last().map(|last| last.to)
+            let is_cycle = link.because.last().map(|last| last.to)
                 == link.because.first().map(|first| first.from);
             steps.push(AnomalyStep {
-                edge: EdgeKind::of(link.kind),
+                edge: EdgeKind::from_mask(link.kind),
                 why: link.why.clone(),
-                because: self.steps(&link.because, !is_circle),
+                because: self.steps(&link.because, !is_cycle),
                 ..step(link.from)
             });
         }
@@ -389,17 +401,17 @@ impl<'p, D: Evidence> Teller<'p, D> {
     }
 }
 
-/// What it is called that no order of the versions satisfies a law.
-fn name(law: Law, (shape, scope): (Shape, Scope)) -> Name {
-    match (law.held, law.moments) {
-        (Held::EarlierSources, _) => Name::ObservedTransactionVanishes,
-        (Held::Sources, _) => Name::FracturedRead,
-        (Held::Causes, _) => Name::CausalityViolation,
-        (Held::Rivals, _) => Name::LostUpdate,
-        (Held::SourcesAndRivals, _) => Name::StaleOverwrite,
+/// Returns the name of the anomaly to report when no version order satisfies the constraints.
+fn name(constraints: Constraints, (shape, scope): (Shape, Scope)) -> Name {
+    match (constraints.visibility, constraints.points) {
+        (Visibility::EarlierSources, _) => Name::ObservedTransactionVanishes,
+        (Visibility::Sources, _) => Name::FracturedRead,
+        (Visibility::Causes, _) => Name::CausalityViolation,
+        (Visibility::Conflicts, _) => Name::LostUpdate,
+        (Visibility::SourcesAndConflicts, _) => Name::StaleOverwrite,
         (
-            Held::All,
-            Moments::Two {
+            Visibility::All,
+            TimePoints::Two {
                 is_exclusive: false,
             },
         ) => Name::LongFork,

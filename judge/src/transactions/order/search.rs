@@ -1,79 +1,79 @@
-//! Looks for an order of the moments of a [`Part`], or shows that there is none.
+//! Finds an order for the time points of a [`Subproblem`], or proves that none exists.
 //!
-//! First all is derived that must be: where a read shows the version of w, and o wrote the same object, then
-//! o is older than w if it comes before the reader, and comes after the reader if it comes after w. That is
-//! repeated until nothing changes; a circle means that there is no order. Then an order is made that keeps
-//! all this. If it still contradicts a read, both ways out are tried, one after the other.
+//! The search first propagates constraints. If a read returned the version of w, and o wrote the same object, then o is
+//! older than w if o precedes the reader, and o follows the reader if o follows w. These rules are applied until a
+//! fixed point is reached; a cycle means that no order exists. The time points are then sorted topologically. If that
+//! order still contradicts a read, the search branches on the two edges that could resolve the contradiction.
 
 use super::super::graph::{Kinds, RW, WW};
-use super::law::{Held, Moments};
-use super::part::{Edge, Object, Part, Reading, Why};
-use super::reach::{Circle, Reach};
+use super::constraints::{TimePoints, Visibility};
+use super::reach::{EdgeCycle, Reach};
+use super::subproblem::{Edge, Object, Reading, Subproblem, Why};
 use crate::meter::{Exhausted, Meter};
 use std::rc::Rc;
 
-/// Edges of which each leads to the next and the last to the first, among others that they may rest on.
+/// A cycle, together with all edges that it may be derived from.
 #[derive(Debug)]
 pub(super) struct Refutation {
     pub edges: Vec<Edge>,
-    pub circle: Circle,
+    pub cycle: EdgeCycle,
 }
 
 pub(super) enum Solution {
-    /// The place of each moment.
+    /// The position of each time point.
     Order(Vec<u32>),
-    /// There is none.
+    /// No order exists.
     Refuted(Rc<Refutation>),
-    /// So many ways out were tried that the search was given up.
+    /// The search reached one of its limits.
     Open,
 }
 
-/// So many ways out are tried.
-const TRIED_MAX: u32 = 20_000;
+/// Maximum number of branches to try.
+const MAX_BRANCHES: u32 = 20_000;
 
-/// So many edges are derived at most.
-const EDGES_MAX: usize = 30_000_000;
+/// Maximum number of edges to derive.
+const MAX_EDGES: usize = 30_000_000;
 
 pub(super) struct OrderSearch<'p, 'm> {
-    part: &'p Part,
+    subproblem: &'p Subproblem,
     meter: &'m mut Meter,
     tried: u32,
 }
 
-pub(super) fn search(part: &Part, meter: &mut Meter) -> Result<Solution, Exhausted> {
+pub(super) fn search(subproblem: &Subproblem, meter: &mut Meter) -> Result<Solution, Exhausted> {
     let mut search = OrderSearch {
-        part,
+        subproblem,
         meter,
         tried: 0,
     };
-    search.solve(part.edges.clone())
+    search.solve(subproblem.edges.clone())
 }
 
 impl OrderSearch<'_, '_> {
-    /// Calls itself once for every choice that is open at a time.
+    /// Solves the subproblem given `edges`. Recurses once for each branching decision.
     fn solve(&mut self, edges: Vec<Edge>) -> Result<Solution, Exhausted> {
         self.tried += 1;
         self.meter.room::<Edge>(edges.len())?;
         let (charged, mut edges) = (edges.len(), edges);
         let reach = match self.derive(&mut edges)? {
             Derived::All(reach) => reach,
-            Derived::Refuted(circle) => {
-                return Ok(Solution::Refuted(Rc::new(Refutation { edges, circle })));
+            Derived::Refuted(cycle) => {
+                return Ok(Solution::Refuted(Rc::new(Refutation { edges, cycle })));
             }
             Derived::TooMany => return Ok(Solution::Open),
         };
-        let order = self.part.arrange(&edges, self.meter)?;
-        let choice = self.part.contradicted(&order, &reach, self.meter)?;
+        let order = self.subproblem.arrange(&edges, self.meter)?;
+        let choice = self.subproblem.contradicted(&order, &reach, self.meter)?;
         reach.give_back(self.meter);
         drop(reach);
         let Some([first, second]) = choice else {
             return Ok(Solution::Order(order));
         };
-        if self.tried > TRIED_MAX {
+        if self.tried > MAX_BRANCHES {
             return Ok(Solution::Open);
         }
         let mut with_first = edges.clone();
-        with_first.push(edge(first, Why::Supposed(first.2)));
+        with_first.push(edge(first, Why::Assumed(first.2)));
         let refuted = match self.solve(with_first)? {
             Solution::Refuted(refuted) => refuted,
             other => return Ok(other),
@@ -84,17 +84,17 @@ impl OrderSearch<'_, '_> {
         outcome
     }
 
-    /// Adds all edges that must be.
+    /// Adds all implied edges, up to a fixed point.
     fn derive(&mut self, edges: &mut Vec<Edge>) -> Result<Derived, Exhausted> {
         loop {
-            let reach = match Reach::of(self.part.moments(), edges, self.meter)? {
+            let reach = match Reach::new(self.subproblem.points(), edges, self.meter)? {
                 Ok(reach) => reach,
-                Err(circle) => return Ok(Derived::Refuted(circle)),
+                Err(cycle) => return Ok(Derived::Refuted(cycle)),
             };
             let known = edges.len();
-            for object in &self.part.objects {
+            for object in &self.subproblem.objects {
                 let mut rules = Rules {
-                    part: self.part,
+                    subproblem: self.subproblem,
                     reach: &reach,
                     known: known as u32,
                     edges: &mut *edges,
@@ -105,7 +105,7 @@ impl OrderSearch<'_, '_> {
                 return Ok(Derived::All(reach));
             }
             reach.give_back(self.meter);
-            if edges.len() > EDGES_MAX {
+            if edges.len() > MAX_EDGES {
                 return Ok(Derived::TooMany);
             }
         }
@@ -114,7 +114,7 @@ impl OrderSearch<'_, '_> {
 
 enum Derived {
     All(Reach),
-    Refuted(Circle),
+    Refuted(EdgeCycle),
     TooMany,
 }
 
@@ -122,9 +122,9 @@ fn edge((from, to, _): (u32, u32, Kinds), why: Why) -> Edge {
     Edge { from, to, why }
 }
 
-/// What follows for one object.
+/// Applies the propagation rules to one object.
 struct Rules<'p> {
-    part: &'p Part,
+    subproblem: &'p Subproblem,
     reach: &'p Reach,
     known: u32,
     edges: &'p mut Vec<Edge>,
@@ -132,28 +132,28 @@ struct Rules<'p> {
 
 impl Rules<'_> {
     fn apply(&mut self, object: &Object, meter: &mut Meter) -> Result<(), Exhausted> {
-        let moments = self.part.law.moments;
-        // The latest first: what holds for one holds for those before it.
+        let points = self.subproblem.constraints.points;
+        // Visit the latest writers first: their edges imply those of their predecessors.
         let mut writers = object.writers.clone();
-        let rank = |writer: &u32| self.reach.rank[moments.writing(*writer) as usize];
+        let rank = |writer: &u32| self.reach.rank[points.writing(*writer) as usize];
         writers.sort_unstable_by_key(|writer| std::cmp::Reverse(rank(writer)));
         let pairs = writers.len() * (1 + object.readings.len());
         meter.work(1 + pairs / 4)?;
         for reading in &object.readings {
             self.older_than_read(reading, &writers);
         }
-        if self.part.law.held != Held::Seen {
+        if self.subproblem.constraints.visibility != Visibility::Seen {
             self.later_than_readers(object, &writers);
         }
-        if moments == (Moments::Two { is_exclusive: true }) {
-            self.one_after_the_other(&writers);
+        if points == (TimePoints::Two { is_exclusive: true }) {
+            self.exclude_concurrent_writers(&writers);
         }
         Ok(())
     }
 
     fn push(&mut self, kind: Kinds, (from, to): (u32, u32), (before, after): (u32, u32)) {
         if from != to && !self.reach.is_before(from, to) {
-            let why = Why::Else {
+            let why = Why::Implied {
                 kind,
                 before,
                 after,
@@ -163,53 +163,52 @@ impl Rules<'_> {
         }
     }
 
-    /// Whoever wrote the object and comes before the reader is older than the version that was read.
+    /// A writer that precedes the reader must be older than the version that was read.
     fn older_than_read(&mut self, reading: &Reading, writers: &[u32]) {
-        let moments = self.part.law.moments;
-        let read_at = moments.reading(reading.reader);
+        let points = self.subproblem.constraints.points;
+        let read_at = points.reading(reading.reader);
         let mut latest: Vec<u32> = Vec::new();
         for writer in writers {
-            let written_at = moments.writing(*writer);
+            let written_at = points.writing(*writer);
             let is_other = *writer != reading.source && *writer != reading.reader;
             if !is_other
-                || !reading.is_held_against(*writer)
+                || !reading.must_not_miss(*writer)
                 || !self.reach.is_before(written_at, read_at)
             {
                 continue;
             }
             let is_implied = |later: &u32| self.reach.is_before(written_at, *later);
-            if reading.against.is_none() && latest.iter().any(is_implied) {
+            if reading.visible_writers.is_none() && latest.iter().any(is_implied) {
                 continue;
             }
             latest.push(written_at);
-            let succeeding = moments.succeeding(reading.source);
+            let succeeding = points.succeeding(reading.source);
             self.push(WW, (written_at, succeeding), (written_at, read_at));
         }
     }
 
-    /// Whoever wrote the object after what was read comes after the readers.
+    /// A writer that follows a version must also follow that version's readers.
     fn later_than_readers(&mut self, object: &Object, writers: &[u32]) {
-        let moments = self.part.law.moments;
-        let nobody = self.part.nobody();
-        let is_whole = self.part.law.held == Held::All;
+        let points = self.subproblem.constraints.points;
+        let initial = self.subproblem.initial();
+        let is_whole = self.subproblem.constraints.visibility == Visibility::All;
         for writer in writers {
-            let written_at = moments.writing(*writer);
+            let written_at = points.writing(*writer);
             let mut latest: Vec<u32> = Vec::new();
-            for source in writers.iter().copied().chain([nobody]) {
-                let succeeding = moments.succeeding(source);
+            for source in writers.iter().copied().chain([initial]) {
+                let succeeding = points.succeeding(source);
                 if source == *writer || !self.reach.is_before(succeeding, written_at) {
                     continue;
                 }
-                // Its readers come before who wrote over it, and so on.
-                let is_implied =
-                    |later: &u32| self.reach.is_before(moments.writing(source), *later);
+                // These readers already precede an intervening writer, so the edge is implied.
+                let is_implied = |later: &u32| self.reach.is_before(points.writing(source), *later);
                 if is_whole && latest.iter().any(is_implied) {
                     continue;
                 }
-                latest.push(moments.succeeding(source));
+                latest.push(points.succeeding(source));
                 for reading in object.readings_of(source) {
-                    if reading.reader != *writer && reading.is_held_against(*writer) {
-                        let read_at = moments.reading(reading.reader);
+                    if reading.reader != *writer && reading.must_not_miss(*writer) {
+                        let read_at = points.reading(reading.reader);
                         self.push(RW, (read_at, written_at), (succeeding, written_at));
                     }
                 }
@@ -217,27 +216,27 @@ impl Rules<'_> {
         }
     }
 
-    /// Whoever took a snapshot before another one committed has to commit before that one takes its own.
-    fn one_after_the_other(&mut self, writers: &[u32]) {
-        let moments = self.part.law.moments;
+    /// If one writer took its snapshot before another committed, it must commit before the other takes its snapshot.
+    fn exclude_concurrent_writers(&mut self, writers: &[u32]) {
+        let points = self.subproblem.constraints.points;
         for later in writers {
-            let committed_at = moments.writing(*later);
+            let committed_at = points.writing(*later);
             let mut latest: Vec<u32> = Vec::new();
             for earlier in writers.iter().filter(|earlier| *earlier != later) {
-                let (began, ended) = (moments.reading(*earlier), moments.writing(*earlier));
+                let (began, ended) = (points.reading(*earlier), points.writing(*earlier));
                 let is_implied = |later: &u32| self.reach.is_before(ended, *later);
                 if !self.reach.is_before(began, committed_at) || latest.iter().any(is_implied) {
                     continue;
                 }
                 latest.push(began);
-                self.push(WW, (ended, moments.reading(*later)), (began, committed_at));
+                self.push(WW, (ended, points.reading(*later)), (began, committed_at));
             }
         }
     }
 }
 
 impl Object {
-    /// Those who read what this member wrote.
+    /// Returns the reads of the version that `source` wrote.
     fn readings_of(&self, source: u32) -> &[Reading] {
         let start = self.readings.partition_point(|one| one.source < source);
         let end = self.readings.partition_point(|one| one.source <= source);
@@ -246,10 +245,10 @@ impl Object {
 }
 
 impl Reading {
-    pub fn is_held_against(&self, writer: u32) -> bool {
-        match &self.against {
+    pub fn must_not_miss(&self, writer: u32) -> bool {
+        match &self.visible_writers {
             None => true,
-            Some(against) => against.contains(&writer),
+            Some(visible_writers) => visible_writers.contains(&writer),
         }
     }
 }

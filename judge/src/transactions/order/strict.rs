@@ -1,5 +1,5 @@
-//! Looks for a strictly serializable order with the [guided search](crate::guided::registers), which can take choices
-//! back where the [`sweep`](super::sweep) cannot.
+//! Searches for a strictly serializable order with the [guided search](crate::guided::registers), which, unlike the
+//! [`sweep`](super::sweep), can backtrack.
 
 use super::super::infer::time;
 use super::super::intern::{Transactions, TxnId};
@@ -11,7 +11,7 @@ use crate::guided::{BYTES_PER_OPERATION, Effort};
 use crate::meter::{Exhausted, Meter};
 use crate::special::{NEVER, position};
 
-/// Returns whether it found an order that keeps real time and explains all reads.
+/// Returns whether the search finds an order that respects real time and explains all reads.
 pub(super) fn has_order(
     transactions: &Transactions<'_>,
     versions: &Versions,

@@ -1,47 +1,47 @@
-//! Executes the transactions one by one, each at a moment between its invocation and its completion.
+//! Executes the transactions serially, each at some instant between its invocation and its completion.
 //!
-//! Time passes from event to event. A transaction takes effect when it is completed, or earlier, when
-//! another one can't do without: who wrote what it read, who still has to read what it replaces, and who
-//! wrote the same object but did not last: its own version was read by somebody who began after that other
-//! one had ended.
+//! The sweep visits the events in real-time order. A transaction takes effect at its completion, or earlier if another
+//! transaction T needs it to go first. That applies to the writers of the versions that T read, to the pending readers
+//! of the versions that T overwrites, and to other writers of the same object that completed before a reader of T's
+//! version began.
 //!
-//! Mostly this explains what a right store did. Where it does not, nothing is shown by that: the order
-//! is then a good beginning for those who look further.
+//! This usually explains the history of a correct store. A failure proves nothing, but the order is still a good
+//! starting point for the other searches.
 
 use super::super::infer::time;
 use super::super::intern::{KeyId, Transactions, TxnId};
 use super::versions::{INITIAL, Read, VersionId, Versions};
 use crate::meter::{Exhausted, Meter};
 
-/// Transactions that wait for one another in a longer chain take effect in some order.
-const DEEPEST: u32 = 500;
+/// Maximum recursion depth. Longer chains of waiting transactions take effect in an arbitrary order.
+const MAX_DEPTH: u32 = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Waiting,
-    /// It waits for others that have to come first.
-    Underway,
+    /// The transaction is waiting for its predecessors to take effect.
+    InProgress,
     Done,
 }
 
 struct Sweep<'s> {
     versions: &'s Versions,
     states: Vec<State>,
-    /// What each object holds.
-    holds: Vec<VersionId>,
-    /// Those that are invoked, not done, and read or write an object.
+    /// The current version of each object.
+    current: Vec<VersionId>,
+    /// For each object, the transactions that access it and have been invoked but have not taken effect.
     open: Vec<Vec<TxnId>>,
-    /// When the last reader of a version was invoked.
+    /// The invocation position of the last reader of each version.
     read_until: Vec<u32>,
-    /// When a transaction must have taken effect: when it was completed, or, if nobody knows of that, when the
-    /// first was completed that read something of it.
+    /// The position by which each transaction must have taken effect: its completion or, if its outcome is
+    /// indeterminate, the first completion of a transaction that read from it.
     due: Vec<u32>,
-    /// Transactions that have to come before others that are underway.
+    /// A stack of transactions that must take effect before those in progress.
     first: Vec<TxnId>,
     order: Vec<TxnId>,
 }
 
-/// The transactions that happened, in an order that keeps real time, and maybe explains what they read.
+/// Returns the transactions that took effect, in an order that respects real time and may explain their reads.
 pub(super) fn sweep(
     transactions: &Transactions<'_>,
     versions: &Versions,
@@ -61,7 +61,7 @@ pub(super) fn sweep(
             .iter()
             .filter(|read| read.version != INITIAL)
         {
-            // Later ones come later.
+            // Transactions are visited in invocation order, so the last reader wins.
             read_until[read.version as usize] = invoked_at;
             let writer = versions.get(read.version).writer;
             let completed_at = transactions.get(id).operation.completed_at;
@@ -77,7 +77,7 @@ pub(super) fn sweep(
     let mut sweep = Sweep {
         versions,
         states: vec![State::Waiting; count],
-        holds: vec![INITIAL; versions.keys],
+        current: vec![INITIAL; versions.keys],
         open: vec![Vec::new(); versions.keys],
         read_until,
         due,
@@ -107,13 +107,13 @@ pub(super) fn sweep(
     Ok(sweep.order)
 }
 
-/// Each object once for every version read or written.
+/// Returns the objects that a transaction accesses, once for each version read or written.
 fn touched(versions: &Versions, id: TxnId) -> impl Iterator<Item = KeyId> {
     let read = versions.reads(id).iter().map(|read| read.key);
     read.chain(versions.written(id).map(|(_, key)| key))
 }
 
-/// Positions in a history fit: it has fewer transactions than that.
+/// Converts a position in the history to `u32`. It fits, because the size of a history is limited.
 fn position(at: usize) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
@@ -125,12 +125,12 @@ impl Sweep<'_> {
         }
     }
 
-    /// Lets a transaction take effect now, and before it all that have to.
+    /// Applies a transaction now, after all transactions that must precede it.
     fn execute(&mut self, id: TxnId, depth: u32) {
-        if self.states[id.at()] != State::Waiting || depth > DEEPEST {
+        if self.states[id.at()] != State::Waiting || depth > MAX_DEPTH {
             return;
         }
-        self.states[id.at()] = State::Underway;
+        self.states[id.at()] = State::InProgress;
         self.execute_first(depth, |sweep| sweep.sources_of(id));
         self.execute_first(depth, |sweep| sweep.writers_before(id));
         self.execute_first(depth, |sweep| sweep.readers_before(id));
@@ -147,7 +147,7 @@ impl Sweep<'_> {
         }
     }
 
-    /// Who wrote what it read.
+    /// Schedules the writers of the versions that a transaction read.
     fn sources_of(&mut self, id: TxnId) {
         let versions = self.versions;
         let sources = versions.reads(id).iter();
@@ -157,7 +157,8 @@ impl Sweep<'_> {
         self.first.extend(sources);
     }
 
-    /// Who wrote the same object and was due before the last reader of its version began.
+    /// Schedules the other writers of the same objects that were due before the last reader of this transaction's
+    /// version began.
     fn writers_before(&mut self, id: TxnId) {
         let versions = self.versions;
         for (version, key) in versions.written(id) {
@@ -171,13 +172,13 @@ impl Sweep<'_> {
         }
     }
 
-    /// Who read what it replaces.
+    /// Schedules the readers of the versions that a transaction overwrites.
     fn readers_before(&mut self, id: TxnId) {
         let versions = self.versions;
         for (_, key) in versions.written(id) {
-            let holds = self.holds[key.at()];
+            let current = self.current[key.at()];
             for other in &self.open[key.at()] {
-                let saw = |read: &Read| read.key == key && read.version == holds;
+                let saw = |read: &Read| read.key == key && read.version == current;
                 if *other != id && versions.reads(*other).iter().any(saw) {
                     self.first.push(*other);
                 }
@@ -190,7 +191,7 @@ impl Sweep<'_> {
         self.order.push(id);
         let versions = self.versions;
         for (version, key) in versions.written(id) {
-            self.holds[key.at()] = version;
+            self.current[key.at()] = version;
         }
         for key in touched(versions, id) {
             self.open[key.at()].retain(|other| *other != id);
@@ -198,8 +199,8 @@ impl Sweep<'_> {
     }
 }
 
-/// Whether an order of the transactions keeps real time and explains all that they read: every read shows
-/// the last version written before it.
+/// Returns whether an order of the transactions respects real time and explains all reads: every read returns the last
+/// version written before it.
 pub(super) fn explains(
     transactions: &Transactions<'_>,
     versions: &Versions,
@@ -207,26 +208,26 @@ pub(super) fn explains(
     meter: &mut Meter,
 ) -> Result<bool, Exhausted> {
     meter.stage("confirming an order of the transactions")?;
-    let mut is_there = vec![false; transactions.all.len()];
-    let mut holds = vec![INITIAL; versions.keys];
+    let mut is_ordered = vec![false; transactions.all.len()];
+    let mut current = vec![INITIAL; versions.keys];
     let mut latest = 0;
     for id in order {
         meter.work(1)?;
         let operation = &transactions.get(*id).operation;
         let is_late = operation.is_ok() && operation.completed_at.is_some_and(|at| at < latest);
-        let is_again = std::mem::replace(&mut is_there[id.at()], true);
+        let is_duplicate = std::mem::replace(&mut is_ordered[id.at()], true);
         let reads = versions.reads(*id).iter();
         let is_wrong = reads
             .clone()
-            .any(|read| holds[read.key.at()] != read.version);
-        if is_late || is_again || is_wrong {
+            .any(|read| current[read.key.at()] != read.version);
+        if is_late || is_duplicate || is_wrong {
             return Ok(false);
         }
         latest = latest.max(operation.invoked_at);
         for (version, key) in versions.written(*id) {
-            holds[key.at()] = version;
+            current[key.at()] = version;
         }
     }
     let mut happened = transactions.ids().filter(|id| transactions.happened(*id));
-    Ok(happened.all(|id| is_there[id.at()]))
+    Ok(happened.all(|id| is_ordered[id.at()]))
 }

@@ -1,55 +1,55 @@
-//! Who wrote which version of what, and who read it: all that an order of the versions has to explain.
+//! The writer and the readers of each version. This is everything that a version order has to explain.
 
 use super::super::intern::{KeyId, TxnId};
 use crate::meter::{Exhausted, Meter};
 
-/// A version, by its place among all.
+/// An index into the list of all versions.
 pub(in super::super) type VersionId = u32;
 
-/// What an object holds before anybody writes it.
+/// The initial version of an object.
 pub(in super::super) const INITIAL: VersionId = u32::MAX;
 
-/// What a transaction that happened left in an object.
+/// The final write to an object by a transaction that took effect.
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) struct Version {
     pub key: KeyId,
     pub writer: TxnId,
 }
 
-/// What a transaction read of an object: something of others, or what nobody wrote.
+/// A read of another transaction's version, or of the initial version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in super::super) struct Read {
     pub key: KeyId,
     pub version: VersionId,
 }
 
-/// The versions of all objects, and who read them.
+/// The versions of all objects, and their readers.
 #[derive(Debug)]
 pub(in super::super) struct Versions {
-    /// In the order of their writers.
+    /// Sorted by writer.
     all: Vec<Version>,
     written_from: Vec<u32>,
     reads: Vec<Read>,
     read_from: Vec<u32>,
     pub keys: usize,
-    /// Of each object the versions whose order is certain, in that order; all others come after them. Where
-    /// there are none, the order of no object is known.
+    /// For each object, the known prefix of its version order. All other versions follow it. The outer vector is empty
+    /// if no object has a known order.
     pub certain: Vec<Vec<VersionId>>,
 }
 
-/// Numbers the writes that were there for others to read; all others get [`INITIAL`].
-pub(in super::super) fn number(are_there: impl Iterator<Item = bool>) -> Vec<VersionId> {
+/// Assigns consecutive ids to the writes that installed a version. All other writes get [`INITIAL`].
+pub(in super::super) fn number(installed: impl Iterator<Item = bool>) -> Vec<VersionId> {
     let mut next = 0;
-    let numbers = are_there.map(|is_there| {
-        next += VersionId::from(is_there);
-        if is_there { next - 1 } else { INITIAL }
+    let numbers = installed.map(|is_installed| {
+        next += VersionId::from(is_installed);
+        if is_installed { next - 1 } else { INITIAL }
     });
     numbers.collect()
 }
 
 impl Versions {
-    /// `written`: all writes in the order of the writers, with their [numbers](number); `reads` gives those of each
-    /// transaction in turn.
+    /// Builds the table. `written` yields all writes sorted by writer, with their [ids](number). `reads` is called to
+    /// collect the reads of each transaction.
     pub fn new(
         (transactions, keys): (usize, usize),
         written: impl Iterator<Item = (VersionId, Version)>,
@@ -80,7 +80,7 @@ impl Versions {
             versions.read_from.push(versions.reads.len() as u32);
             reads(id, &mut own);
             meter.work(1 + own.len())?;
-            // Several reads of one version count once.
+            // Repeated reads of the same version count once.
             if own.len() > 1 {
                 own.sort_unstable();
                 own.dedup();
@@ -100,12 +100,12 @@ impl Versions {
         self.all[version as usize]
     }
 
-    /// Who wrote a version; nobody the initial one.
+    /// Returns the writer of a version, or `None` for the initial version.
     pub fn writer(&self, version: VersionId) -> Option<TxnId> {
         (version != INITIAL).then(|| self.get(version).writer)
     }
 
-    /// What a transaction wrote.
+    /// Returns the versions that a transaction wrote.
     pub fn written(&self, writer: TxnId) -> impl Iterator<Item = (VersionId, KeyId)> + Clone {
         let all = self.written_from[writer.at()]..self.written_from[writer.at() + 1];
         all.map(|version| (version, self.get(version).key))
@@ -116,8 +116,9 @@ impl Versions {
         &self.reads[first as usize..end as usize]
     }
 
-    /// Whether a transaction wrote an object.
+    /// Returns whether a transaction wrote an object.
     pub fn writes(&self, writer: TxnId, key: KeyId) -> bool {
-        self.written(writer).any(|(_, of)| of == key)
+        self.written(writer)
+            .any(|(_, written_key)| written_key == key)
     }
 }

@@ -1,31 +1,32 @@
-//! Versions, points in what processes did, and the demands between them.
+//! The graph of ordering constraints between versions. Auxiliary nodes, called points, summarize what a process has
+//! read or written so far.
 
 use super::versions::{Access, AccessKind};
 use crate::graph::{Components, Digraph, Path, Paths, Rows, components, keep_shorter};
 use crate::meter::{Exhausted, Meter};
 use std::ops::Range;
 
-/// Where a demand comes from. Numbers are of accesses.
+/// The origin of a constraint. The numbers are indices into [`Graph::accesses`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edge {
-    /// The initial version comes before all others.
+    /// The initial version precedes all others.
     Initial,
-    /// From the version that an access concerned to the point after it.
+    /// From the version that an access touched to the point after that access.
     Enter(usize),
-    /// From a point of a process to its next.
+    /// From one point of a process to its next point.
     Along,
-    /// From a point to the version that the next access concerned.
+    /// From a point to the version that a later access touched.
     Leave(usize),
-    /// From the version that a cas found to the one it left.
+    /// From the version that a CAS observed to the version that it wrote.
     Cas(usize),
 }
 
-/// One step of a cycle, from version to version.
+/// One step of a cycle, from one version to the next.
 #[derive(Clone, Copy, Debug)]
-pub enum Demand {
+pub enum Constraint {
     Initial,
     Cas(Access),
-    /// One process did this, then that.
+    /// One process made the first access and then the second.
     Process(Access, Access),
 }
 
@@ -33,12 +34,12 @@ pub enum Demand {
 struct Arrow {
     from: u32,
     to: u32,
-    /// Not only "not older".
+    /// Whether the target must be strictly newer, rather than merely not older.
     newer: bool,
     edge: Edge,
 }
 
-/// Nodes are versions first, then points.
+/// The constraint graph. Versions are numbered first, then points.
 #[derive(Debug)]
 pub struct Graph {
     versions: u32,
@@ -47,20 +48,20 @@ pub struct Graph {
     pub accesses: Vec<Access>,
 }
 
-/// Versions of a component from which a short cycle is looked for.
-const TRIED_MAX: usize = 16;
+/// Maximum number of versions from which to search for a short cycle.
+const MAX_START_VERSIONS: usize = 16;
 
-/// The ways from a version back to itself. Node `2 n` is the node `n` as long as the way there may be one that all
-/// orders allow, `2 n + 1` once it has met another version or a demand for newer.
-struct Ways<'g> {
+/// A view for finding violating cycles through one version. Node `2 n + 1` is node `n` reached by a path that has
+/// passed another version or a strict constraint, and node `2 n` is node `n` reached by any other path.
+struct CycleView<'g> {
     graph: &'g Graph,
-    /// By the node that they leave: where arrows lead, and their numbers.
+    /// Adjacency lists: the target and the index of each constraint that leaves a node.
     leaving: &'g Rows<(u32, u32)>,
     parts: &'g Components,
     version: u32,
 }
 
-impl Digraph for Ways<'_> {
+impl Digraph for CycleView<'_> {
     fn nodes(&self) -> usize {
         2 * self.leaving.count()
     }
@@ -77,7 +78,7 @@ impl Digraph for Ways<'_> {
         is_back.then_some(2 * to + u32::from(is_wrong))
     }
 
-    /// So that versions are counted, not points.
+    /// Edges out of points add no length, so that paths are measured in versions.
     fn is_free(&self, edge: usize) -> bool {
         let (_, number) = self.leaving.all()[edge];
         let edge = self.graph.arrows[number as usize].edge;
@@ -100,7 +101,7 @@ impl Graph {
         self.nodes - 1
     }
 
-    pub fn demand(&mut self, from: u32, to: u32, newer: bool, edge: Edge) {
+    pub fn constraint(&mut self, from: u32, to: u32, newer: bool, edge: Edge) {
         self.arrows.push(Arrow {
             from,
             to,
@@ -109,8 +110,8 @@ impl Graph {
         });
     }
 
-    /// A short cycle that no order of the versions allows.
-    pub fn contradiction(&self, meter: &mut Meter) -> Result<Option<Vec<Demand>>, Exhausted> {
+    /// Finds a short cycle that no version order can satisfy.
+    pub fn contradiction(&self, meter: &mut Meter) -> Result<Option<Vec<Constraint>>, Exhausted> {
         let arrows = (0..).zip(&self.arrows);
         let arrows = arrows.map(|(number, arrow)| (arrow.from, (arrow.to, number)));
         let leaving = &Rows::of(self.nodes as usize, arrows);
@@ -127,8 +128,8 @@ impl Graph {
         let candidates = (0..self.versions).filter(|version| is_bad[part_of(*version)]);
         let mut paths = Paths::new(2 * leaving.count(), meter)?;
         let mut shortest: Option<Path> = None;
-        for version in candidates.take(TRIED_MAX) {
-            let ways = Ways {
+        for version in candidates.take(MAX_START_VERSIONS) {
+            let view = CycleView {
                 graph: self,
                 leaving,
                 parts,
@@ -137,36 +138,37 @@ impl Graph {
             let (begin, end) = (2 * version, 2 * version + 1);
             keep_shorter(
                 &mut shortest,
-                paths.shortest(&ways, begin, end, |_| true, meter)?,
+                paths.shortest(&view, begin, end, |_| true, meter)?,
             );
         }
         let cycle = shortest.map(|path| {
             let numbers = path.into_iter().map(|(_, edge)| leaving.all()[edge].1);
-            self.demands(numbers)
+            self.constraints(numbers)
         });
         Ok(cycle)
     }
 
-    fn demands(&self, cycle: impl Iterator<Item = u32>) -> Vec<Demand> {
+    fn constraints(&self, cycle: impl Iterator<Item = u32>) -> Vec<Constraint> {
         let mut first: Option<Access> = None;
-        let mut demands = Vec::new();
+        let mut constraints = Vec::new();
         for number in cycle {
             match self.arrows[number as usize].edge {
-                Edge::Initial => demands.push(Demand::Initial),
-                Edge::Cas(access) => demands.push(Demand::Cas(self.accesses[access])),
+                Edge::Initial => constraints.push(Constraint::Initial),
+                Edge::Cas(access) => constraints.push(Constraint::Cas(self.accesses[access])),
                 Edge::Enter(access) => first = Some(self.accesses[access]),
                 Edge::Along => {}
                 Edge::Leave(access) => {
                     let second = self.accesses[access];
-                    demands.extend(first.take().map(|first| Demand::Process(first, second)));
+                    constraints
+                        .extend(first.take().map(|first| Constraint::Process(first, second)));
                 }
             }
         }
-        // Reads of one version in a row demand nothing.
-        demands.retain(|demand| match demand {
-            Demand::Process(a, b) => a.version != b.version || b.kind == AccessKind::Write,
+        // Consecutive reads of the same version impose no constraint.
+        constraints.retain(|constraint| match constraint {
+            Constraint::Process(a, b) => a.version != b.version || b.kind == AccessKind::Write,
             _ => true,
         });
-        demands
+        constraints
     }
 }

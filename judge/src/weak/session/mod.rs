@@ -1,22 +1,20 @@
-//! The session guarantees (Terry et al. 1994), for registers with unique values.
+//! Checks the session guarantees (Terry et al. 1994) for registers with unique values.
 //!
-//! The versions of a register are the values that it held, nil first. A system that gives all four
-//! guarantees has one order of the versions such that each process, in its own order,
+//! The versions of a register are the values that it held, starting with nil. A system provides all four guarantees if
+//! there is a single version order in which each process
 //!
-//! - never reads a version older than one that it wrote (*read your writes*), or read before (*monotonic
-//!   reads*);
-//! - writes only versions newer than those that it wrote (*monotonic writes*), or read before (*writes
-//!   follow reads*).
+//! - never reads a version older than one that it wrote (*read your writes*) or read before (*monotonic reads*);
+//! - writes only versions newer than those that it wrote (*monotonic writes*) or read before (*writes follow reads*).
 //!
-//! Each of these is a demand that one version come before another, or be the same. An order that meets
-//! all of them exists if and only if no cycle of demands holds two versions, or a demand for "newer".
-//! To keep the demands few, what a process has written (or read) so far is a point of its own, which
-//! comes after all of these versions and before whatever has to come after them: linear in the length of
-//! the history, as is finding the cycles (Tarjan 1972).
+//! Each guarantee yields constraints that one version precedes another, either strictly or not. They can all be
+//! satisfied if and only if no cycle of constraints contains two distinct versions or a strict constraint. To limit the
+//! number of constraints, an auxiliary node represents everything that a process has written (or read) so far. It
+//! follows all those versions, and precedes every version that must follow them. The graph is therefore linear in the
+//! length of the history, and so is the time to find its cycles (Tarjan 1972).
 //!
-//! A cas is a read of what it found and a write of what it left. An operation of unknown outcome counts
-//! if its value was seen. Values that were written twice can't be told apart: they are left out, and the
-//! verdict is unknown if such a value was read and no violation is found.
+//! A CAS is a read of its expected value followed by a write of its new value. An indeterminate operation counts only
+//! if its value was observed. Values that were written twice are ambiguous and are ignored. If such a value was read
+//! and no violation is found, the verdict is unknown.
 
 mod graph;
 mod versions;
@@ -26,7 +24,7 @@ use crate::findings::examine;
 use crate::history::Operation;
 use crate::linearizability::objects;
 use crate::meter::{Exhausted, Meter};
-use crate::model::{Model, Register, of_registers};
+use crate::model::{Model, Register, is_register_op};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Op, Ret, Value};
 use graph::{Edge, Graph};
@@ -36,7 +34,7 @@ use std::fmt;
 use std::str::FromStr;
 use versions::{Access, AccessKind, accesses};
 
-/// A promise to one client.
+/// A session guarantee: a property of the operations of a single client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Guarantee {
     ReadYourWrites,
@@ -51,28 +49,28 @@ pub enum Guarantee {
 )]
 pub struct UnknownGuarantee(pub String);
 
-/// Judges some of the guarantees, together.
+/// Checks a combination of session guarantees.
 #[derive(Clone, Debug)]
 pub struct Session {
     guarantees: Vec<Guarantee>,
 }
 
-/// Why no order of versions suits everyone.
+/// The evidence that no version order satisfies all processes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Contradiction {
-    /// One sentence.
+    /// A one-sentence explanation.
     pub reason: String,
-    /// Indexes of the invocations of the operations that it names.
+    /// The invocation indices of the operations involved.
     pub operations: Vec<u64>,
     pub broken: Vec<Guarantee>,
 }
 
-/// What is known of one register.
+/// The result for one register.
 #[derive(Debug, Default)]
-struct Judgement {
+struct RegisterResult {
     contradiction: Option<Contradiction>,
     reads: u64,
-    /// Reads of values that were written twice.
+    /// Number of reads of values that were written more than once.
     ambiguous_reads: u64,
 }
 
@@ -93,7 +91,7 @@ impl Guarantee {
         }
     }
 
-    /// The one that is about an access of this kind before another of that kind.
+    /// Returns the guarantee that orders an access of kind `first` before a later access of kind `second`.
     fn between(first: AccessKind, second: AccessKind) -> Self {
         match (first, second) {
             (AccessKind::Write, AccessKind::Read) => Guarantee::ReadYourWrites,
@@ -130,82 +128,86 @@ impl Session {
         Self { guarantees }
     }
 
-    /// Why the operations on one register contradict the guarantees, if they do. Nothing is said where
-    /// some operation has no footprint in this model.
+    /// Returns a violation of the guarantees by the operations on one register, if there is one. Returns `None` without
+    /// checking if any operation has no footprint in this model.
     pub fn contradiction<M: Model>(
         &self,
         initial: &Value,
         operations: &[Operation<'_>],
     ) -> Option<Contradiction> {
-        let told = |operation: &Operation<'_>| {
+        let has_footprint = |operation: &Operation<'_>| {
             operation.failure().is_some() || M::footprint(operation.op(), operation.ret()).is_some()
         };
-        match operations.iter().all(told) {
-            true => {
-                let meter = &mut Meter::new(Budget::UNLIMITED);
-                self.judge::<M>(initial, operations, meter)
-                    .ok()?
-                    .contradiction
-            }
-            false => None,
+        if operations.iter().all(has_footprint) {
+            let meter = &mut Meter::new(Budget::UNLIMITED);
+            self.check_register::<M>(initial, operations, meter)
+                .ok()?
+                .contradiction
+        } else {
+            None
         }
     }
 
-    fn judge<M: Model>(
+    fn check_register<M: Model>(
         &self,
         initial: &Value,
         operations: &[Operation<'_>],
         meter: &mut Meter,
-    ) -> Result<Judgement, Exhausted> {
+    ) -> Result<RegisterResult, Exhausted> {
         let found = accesses::<M>(initial, operations);
-        let mut judgement = Judgement {
+        let mut result = RegisterResult {
             contradiction: None,
             reads: found.reads,
             ambiguous_reads: found.ambiguous_reads,
         };
-        if let Some((at, value)) = &found.from_nowhere {
+        if let Some((at, value)) = &found.garbage_read {
             let operation = &operations[*at];
-            judgement.contradiction = Some(Contradiction {
-                reason: format!("{}, but nobody wrote {value}", describe(operation)),
+            result.contradiction = Some(Contradiction {
+                reason: format!("{}, but {value} was never written", describe(operation)),
                 operations: vec![operation.invocation.index],
                 broken: Vec::new(),
             });
-            return Ok(judgement);
+            return Ok(result);
         }
-        let graph = self.demands(operations, &found.accesses, found.versions.len());
+        let graph = self.constraints(operations, &found.accesses, found.versions.len());
         let cycle = graph.contradiction(meter)?;
-        judgement.contradiction = cycle.map(|cycle| explain(operations, &found.versions, &cycle));
-        Ok(judgement)
+        result.contradiction = cycle.map(|cycle| explain(operations, &found.versions, &cycle));
+        Ok(result)
     }
 
-    /// The demands of all processes. Version 0 is the initial one.
-    fn demands(&self, operations: &[Operation<'_>], accesses: &[Access], versions: usize) -> Graph {
+    /// Builds the constraint graph for all processes. Version 0 is the initial version.
+    fn constraints(
+        &self,
+        operations: &[Operation<'_>],
+        accesses: &[Access],
+        versions: usize,
+    ) -> Graph {
         let mut graph = Graph::new(versions);
         for version in 1..versions as u32 {
-            graph.demand(0, version, true, Edge::Initial);
+            graph.constraint(0, version, true, Edge::Initial);
         }
-        // By process: the points after all that it has written, and read.
-        let mut sofar: HashMap<u64, [Option<u32>; 2]> = HashMap::new();
+        // For each process, the auxiliary nodes that follow all its writes and all its reads so far.
+        let mut latest: HashMap<u64, [Option<u32>; 2]> = HashMap::new();
         for (number, access) in accesses.iter().enumerate() {
             let process = operations[access.at].invocation.process.0;
-            let points = sofar.entry(process).or_default();
+            let points = latest.entry(process).or_default();
             for first in [AccessKind::Write, AccessKind::Read] {
                 let wanted = self
                     .guarantees
                     .contains(&Guarantee::between(first, access.kind));
                 if let (Some(point), true) = (points[first as usize], wanted) {
                     let newer = access.kind == AccessKind::Write;
-                    graph.demand(point, access.version, newer, Edge::Leave(number));
+                    graph.constraint(point, access.version, newer, Edge::Leave(number));
                 }
             }
             let point = graph.point();
-            graph.demand(access.version, point, false, Edge::Enter(number));
+            graph.constraint(access.version, point, false, Edge::Enter(number));
             if let Some(before) = points[access.kind as usize].replace(point) {
-                graph.demand(before, point, false, Edge::Along);
+                graph.constraint(before, point, false, Edge::Along);
             }
-            // What a cas leaves is newer than what it found, whatever is guaranteed.
+            // A CAS writes a newer version than it observed, regardless of the guarantees.
             if let Some(found) = access.found {
-                graph.demand(found, access.version, true, Edge::Cas(number));
+                graph.constraint(found, access.version, true, Edge::Cas(number));
             }
         }
         graph.accesses = accesses.to_vec();
@@ -219,7 +221,7 @@ impl Checker for Session {
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
-        of_registers(op)
+        is_register_op(op)
     }
 
     fn compares_processes_in_time(&self) -> bool {
@@ -228,15 +230,16 @@ impl Checker for Session {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let objects = objects::<Register>(operations, of_registers);
+            let objects = objects::<Register>(operations, is_register_op);
             let (mut reads, mut ambiguous) = (0, 0);
             let mut broken: Option<Verdict> = None;
             let mut refuted: Vec<String> = Vec::new();
             for object in &objects {
-                let judgement = self.judge::<Register>(&Value::Nil, &object.operations, meter)?;
-                reads += judgement.reads;
-                ambiguous += judgement.ambiguous_reads;
-                let Some(found) = judgement.contradiction else {
+                let result =
+                    self.check_register::<Register>(&Value::Nil, &object.operations, meter)?;
+                reads += result.reads;
+                ambiguous += result.ambiguous_reads;
+                let Some(found) = result.contradiction else {
                     continue;
                 };
                 let name = object.name();
@@ -249,10 +252,10 @@ impl Checker for Session {
                     verdict.with("refuted", refuted)
                 }
                 None if reads == 0 => {
-                    Verdict::unknown("no read of this model succeeded: nothing was shown")
+                    Verdict::unknown("no register read succeeded, so there is nothing to check")
                 }
                 None if ambiguous > 0 => Verdict::unknown(format!(
-                    "{ambiguous} of {reads} reads saw values that were written more than once; session guarantees can be judged for unique values only"
+                    "{ambiguous} of {reads} reads saw values that were written more than once; session guarantees can be checked only for unique values"
                 )),
                 None => Verdict::valid(),
             };
@@ -262,39 +265,40 @@ impl Checker for Session {
 }
 
 impl Contradiction {
-    /// The verdict on the register of this name.
+    /// Builds the verdict for the register with the given name.
     fn verdict(self, name: &str) -> Verdict {
         let names: Vec<&str> = self.broken.iter().map(|one| one.name()).collect();
-        let guarantees = match names.is_empty() {
-            true => "the session guarantees".to_owned(),
-            false => names.join(" and "),
+        let guarantees = if names.is_empty() {
+            "the session guarantees".to_owned()
+        } else {
+            names.join(" and ")
         };
-        Verdict::invalid(format!("{name} breaks {guarantees}: {}", self.reason))
+        Verdict::invalid(format!("{name} violates {guarantees}: {}", self.reason))
             .with("guarantees", names)
             .with("operations", self.operations)
     }
 }
 
-/// A cycle of demands in words.
+/// Describes a cycle of constraints.
 fn explain(
     operations: &[Operation<'_>],
     versions: &[Value],
-    cycle: &[graph::Demand],
+    cycle: &[graph::Constraint],
 ) -> Contradiction {
     let mut sentences: Vec<String> = Vec::new();
     let mut named: Vec<u64> = Vec::new();
     let mut broken: Vec<Guarantee> = Vec::new();
-    for demand in cycle {
-        match demand {
-            graph::Demand::Initial => {
-                sentences.push(format!("{} was there first", versions[0]));
+    for constraint in cycle {
+        match constraint {
+            graph::Constraint::Initial => {
+                sentences.push(format!("the initial value was {}", versions[0]));
             }
-            graph::Demand::Cas(access) => {
+            graph::Constraint::Cas(access) => {
                 let operation = &operations[access.at];
                 sentences.push(describe(operation));
                 named.push(operation.invocation.index);
             }
-            graph::Demand::Process(first, second) => {
+            graph::Constraint::Process(first, second) => {
                 let (a, b) = (&operations[first.at], &operations[second.at]);
                 let guarantee = Guarantee::between(first.kind, second.kind);
                 broken.push(guarantee);
@@ -309,7 +313,7 @@ fn explain(
     broken.dedup();
     Contradiction {
         reason: format!(
-            "{}: no order of these values suits all",
+            "{}: no order of these values satisfies all sessions",
             sentences.join("; ")
         ),
         operations: named,

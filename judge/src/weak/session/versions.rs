@@ -1,11 +1,11 @@
-//! Which version each operation read or wrote.
+//! Determines which version each operation read or wrote.
 
 use crate::Value;
 use crate::history::Operation;
 use crate::model::{Footprint, Model};
 use std::collections::HashMap;
 
-/// What an operation did with a version.
+/// Whether an operation wrote or read a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessKind {
     Write = 0,
@@ -14,33 +14,33 @@ pub enum AccessKind {
 
 #[derive(Clone, Copy, Debug)]
 pub struct Access {
-    /// The operation, among the given ones.
+    /// Index among the given operations.
     pub at: usize,
     pub kind: AccessKind,
     pub version: u32,
-    /// Of a write by cas: the version that it found, if that is known.
+    /// For the write of a CAS, the version that it observed, if known.
     pub found: Option<u32>,
 }
 
 #[derive(Debug)]
 pub struct Accesses {
-    /// In the order of invocations.
+    /// Sorted by invocation.
     pub accesses: Vec<Access>,
-    /// The initial value, then all that were written once.
+    /// The initial value, followed by all values that were written exactly once.
     pub versions: Vec<Value>,
     pub reads: u64,
     pub ambiguous_reads: u64,
-    /// The first operation that found a value which nobody wrote.
-    pub from_nowhere: Option<(usize, Value)>,
+    /// The first operation that observed a value that was never written.
+    pub garbage_read: Option<(usize, Value)>,
 }
 
-/// What all operations together did with a value.
+/// How all operations together use a value.
 #[derive(Clone, Copy, Default)]
 struct Uses {
     writers: u32,
-    /// By an operation that certainly happened.
+    /// Whether a successful operation observed the value.
     is_seen: bool,
-    /// If it is a version.
+    /// The version id, if the value was written exactly once.
     version: Option<u32>,
 }
 
@@ -68,26 +68,25 @@ pub fn accesses<M: Model>(initial: &Value, operations: &[Operation<'_>]) -> Acce
         versions: vec![initial.clone()],
         reads: 0,
         ambiguous_reads: 0,
-        from_nowhere: None,
+        garbage_read: None,
     };
     let installed = footprints.iter().flatten();
     let installed = installed.filter_map(|footprint| footprint.installs.as_ref());
     for value in std::iter::once(initial).chain(installed) {
         if let Some(uses) = uses.get_mut(value).filter(|uses| uses.writers == 1) {
-            // Only the initial value is not yet among the versions when its turn comes.
-            uses.version = Some(match value == initial {
-                true => 0,
-                false => {
-                    found.versions.push(value.clone());
-                    found.versions.len() as u32 - 1
-                }
+            // The initial value is already in the list, as version 0.
+            uses.version = Some(if value == initial {
+                0
+            } else {
+                found.versions.push(value.clone());
+                found.versions.len() as u32 - 1
             });
         }
     }
     for (at, (operation, footprint)) in operations.iter().zip(&footprints).enumerate() {
         let Some(footprint) = footprint else { continue };
-        let of = |value: &Option<Value>| value.as_ref().and_then(|value| uses.get(value));
-        let (observed, installed) = (of(&footprint.observes), of(&footprint.installs));
+        let uses_of = |value: &Option<Value>| value.as_ref().and_then(|value| uses.get(value));
+        let (observed, installed) = (uses_of(&footprint.observes), uses_of(&footprint.installs));
         let was_seen = installed.is_some_and(|uses| uses.is_seen && uses.version.is_some());
         if !operation.is_ok() && !was_seen {
             continue;
@@ -95,8 +94,8 @@ pub fn accesses<M: Model>(initial: &Value, operations: &[Operation<'_>]) -> Acce
         if let Some(uses) = observed {
             found.reads += 1;
             found.ambiguous_reads += u64::from(uses.writers > 1);
-            if uses.writers == 0 && found.from_nowhere.is_none() {
-                found.from_nowhere = footprint.observes.clone().map(|value| (at, value));
+            if uses.writers == 0 && found.garbage_read.is_none() {
+                found.garbage_read = footprint.observes.clone().map(|value| (at, value));
             }
         }
         let read = observed.and_then(|uses| uses.version);

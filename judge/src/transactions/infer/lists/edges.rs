@@ -1,9 +1,9 @@
-//! The dependencies that lists show.
+//! Infers dependencies from list reads and appends.
 //!
-//! The certain order gives ww from each append to the next, wr from the last append in a read to the
-//! reader, and rw from a reader to the next append behind what it read; other dependencies follow from
-//! these. Appends behind the certain order have no known order among each other, but come after all of
-//! it, and after everybody who read no more than it.
+//! The *known prefix* of a list is the part on which all reads agree. It yields a ww edge from each append to the next,
+//! a wr edge from the last append in a read to the reader, and an rw edge from a reader to the first append that it
+//! missed. All other dependencies follow transitively. The appends outside the known prefix form the *tail*. They are
+//! unordered among themselves, but follow the whole prefix and every transaction that read no more than the prefix.
 
 use super::super::Evidence;
 use super::{Append, Lists, reads};
@@ -13,7 +13,7 @@ use crate::transactions::intern::{Action, KeyId, TransactionStatus, Transactions
 use crate::transactions::order::{self, Versions};
 use crate::transactions::witness::Shortened;
 
-/// Those who come before everything behind a list's certain order.
+/// A transaction that precedes every append in a list's tail.
 type Source = (KeyId, TxnId, Kinds);
 
 impl Evidence for Lists<'_, '_> {
@@ -27,7 +27,7 @@ impl Evidence for Lists<'_, '_> {
             .index
             .appends
             .iter()
-            .filter(|append| self.is_behind(append))
+            .filter(|append| self.is_tail_append(append))
             .map(|append| (append.key, append.writer))
             .collect();
         meter.room::<(KeyId, TxnId)>(tails.capacity())?;
@@ -62,11 +62,11 @@ impl Evidence for Lists<'_, '_> {
             if let Some(append) = self.last_read(reader, key, read) {
                 graph.edge(append.writer.0, reader.0, WR);
             }
-            if read.len() > list.agreed {
+            if read.len() > list.prefix_len {
                 continue;
             }
             match self.first_from(list, read.len()) {
-                // The reader itself appended next: whoever came after it is reached by its ww.
+                // The reader made the next append itself, so its ww edge already reaches the later ones.
                 Some(append) if append.writer == reader => {}
                 Some(append) => graph.edge(reader.0, append.writer.0, RW),
                 None if has_tail[key.at()] => sources.push((key, reader, RW)),
@@ -95,12 +95,12 @@ impl Evidence for Lists<'_, '_> {
     }
 
     fn reads(&self, id: TxnId, into: &mut Vec<order::Read>) {
-        if self.transactions.get(id).fate != TransactionStatus::Committed {
+        if self.transactions.get(id).status != TransactionStatus::Committed {
             return;
         }
         for (key, read) in self.read_by(id) {
             let last = self.last_read(id, key, read);
-            // It may never have been the last for others: what that means was looked at before.
+            // Intermediate appends have no version. Reads of them were already reported as G1b.
             if let Some(version) = last.map_or(Some(order::INITIAL), |append| self.number(append)) {
                 into.push(order::Read { key, version });
             }
@@ -118,7 +118,7 @@ impl Evidence for Lists<'_, '_> {
         let mut versions = Versions::new((transactions, keys), numbers.zip(written), reads, meter)?;
         meter.room::<(Vec<order::VersionId>, order::VersionId)>(keys + self.index.order.len())?;
         for list in &self.index.lists {
-            let order = (0..list.agreed as u32).filter_map(|position| self.at(list, position));
+            let order = (0..list.prefix_len as u32).filter_map(|position| self.at(list, position));
             let certain = order.filter_map(|append| self.number(append));
             versions.certain.push(certain.collect());
         }
@@ -141,22 +141,21 @@ impl Evidence for Lists<'_, '_> {
 }
 
 impl Lists<'_, '_> {
-    /// Its number among the versions that were there for others to read, if it was the last that its
-    /// transaction left there.
+    /// Returns the version that an append installed, if it was its transaction's last append to the list.
     fn number(&self, append: &Append) -> Option<order::VersionId> {
         let id = self.index.by_value.get(&(append.key, append.value))?;
         let number = self.index.numbers[*id as usize];
         (number != order::INITIAL).then_some(number)
     }
 
-    /// Whether it happened, and is nowhere in the certain order of a list of which anything is known.
-    fn is_behind(&self, append: &Append) -> bool {
+    /// Returns whether an append took effect and lies in the tail of an unambiguous list.
+    fn is_tail_append(&self, append: &Append) -> bool {
         self.transactions.happened(append.writer)
             && self.is_in_tail(append)
             && !self.list(append.key).is_ambiguous
     }
 
-    /// The appends of a transaction.
+    /// Returns a transaction's appends to unambiguous lists.
     fn appends(&self, id: TxnId) -> impl Iterator<Item = &Append> {
         self.transactions.steps(id).iter().filter_map(move |step| {
             let Action::Append(value) = step.action else {
@@ -167,7 +166,7 @@ impl Lists<'_, '_> {
         })
     }
 
-    /// What a transaction read of the lists of which something is known.
+    /// Returns a transaction's reads of unambiguous lists.
     fn read_by(&self, id: TxnId) -> impl Iterator<Item = (KeyId, &[i64])> {
         self.transactions
             .steps(id)
@@ -199,23 +198,25 @@ impl Lists<'_, '_> {
         let transactions = self.transactions;
         self.appends(to).find_map(|append| {
             let list = self.list(append.key);
-            let is_behind = self.is_behind(append);
-            let end = if is_behind {
-                list.agreed
+            let is_tail_append = self.is_tail_append(append);
+            let end = if is_tail_append {
+                list.prefix_len
             } else {
                 append.position as usize
             };
             let comes_before = |other: &&Append| {
-                other.key == append.key && !self.is_behind(other) && (other.position as usize) < end
+                other.key == append.key
+                    && !self.is_tail_append(other)
+                    && (other.position as usize) < end
             };
             let before = self.appends(from).filter(comes_before).last()?;
-            let shown = if is_behind {
-                "has the first and not the second"
+            let shown = if is_tail_append {
+                "contains only the first"
             } else {
-                "shows both"
+                "contains both"
             };
             Some(format!(
-                "{} appended {} to {} and {} appended {} after it: what {} read, {}, {shown}",
+                "{} appended {} to {} and {} appended {} after it: {} read {}, which {shown}",
                 transactions.name(from),
                 before.value,
                 transactions.keys[append.key.at()],
@@ -231,12 +232,12 @@ impl Lists<'_, '_> {
         let transactions = self.transactions;
         self.read_by(from).find_map(|(key, read)| {
             let list = self.list(key);
-            if read.len() > list.agreed {
+            if read.len() > list.prefix_len {
                 return None;
             }
             let was_missed = |append: &&Append| {
                 append.key == key
-                    && (self.is_behind(append) || append.position as usize >= read.len())
+                    && (self.is_tail_append(append) || append.position as usize >= read.len())
             };
             let append = self.appends(to).find(was_missed)?;
             Some(format!(

@@ -1,28 +1,28 @@
-//! Anomalies of lists that show without a cycle.
+//! Detects the list anomalies that are not dependency cycles.
 
-use super::super::Sightings;
+use super::super::Detected;
 use super::{Append, List, Lists, NOWHERE, reads};
 use crate::meter::{Exhausted, Meter};
 use crate::transactions::anomalies::Name;
 use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId};
 use crate::transactions::witness::Shortened;
 
-/// What one transaction did with a list so far.
+/// The state of one list within one transaction.
 struct Slot<'a> {
     key: KeyId,
-    /// What the last read showed.
+    /// The result of the latest read.
     read: Option<&'a [i64]>,
-    /// What it appended since.
+    /// The values appended since the latest read.
     own: Vec<i64>,
-    /// What it read before it appended anything.
+    /// The result of the first read, if it came before any append.
     base: Option<&'a [i64]>,
     wrote: bool,
-    /// Contradictions after the first say nothing new.
+    /// Whether a contradiction was already reported. Later ones add no information.
     is_broken: bool,
 }
 
-/// A transaction that read a list and appended to it: the list, how long it was, and who.
-type Renewal = (KeyId, u32, TxnId);
+/// A transaction that read a list and then appended to it: (list, length read, transaction).
+type ReadModifyWrite = (KeyId, u32, TxnId);
 
 impl<'a> Slot<'a> {
     fn new(key: KeyId) -> Self {
@@ -36,7 +36,7 @@ impl<'a> Slot<'a> {
         }
     }
 
-    /// Whether the transaction's own reads and appends so far allow it to read this.
+    /// Returns whether reading `list` is consistent with the transaction's earlier reads and appends.
     fn allows(&self, list: &[i64]) -> bool {
         let whole = self
             .read
@@ -48,52 +48,52 @@ impl<'a> Slot<'a> {
 impl<'a> Lists<'_, 'a> {
     pub(super) fn inspect(
         &self,
-        sightings: &mut Sightings,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        meter.stage("looking at the elements of reads")?;
+        meter.stage("checking the elements of reads")?;
         for (reader, key, read) in reads(self.transactions) {
             meter.work(1)?;
             let list = self.list(key);
             if list.is_ambiguous {
                 continue;
             }
-            self.inspect_elements(list, (reader, key, read), sightings, meter)?;
-            self.inspect_last_element((reader, key, read), sightings);
+            self.inspect_elements(list, (reader, key, read), detected, meter)?;
+            self.inspect_last_element((reader, key, read), detected);
         }
-        meter.stage("looking for updates of what failed")?;
+        meter.stage("looking for dirty updates")?;
         for at in 0..self.index.lists.len() {
-            self.inspect_order(KeyId(at as u32), sightings, meter)?;
+            self.inspect_order(KeyId(at as u32), detected, meter)?;
         }
-        meter.stage("looking at what transactions read of their own")?;
-        let mut renewals = Vec::new();
+        meter.stage("checking internal consistency")?;
+        let mut read_modify_writes = Vec::new();
         for id in self.transactions.ids() {
-            if self.transactions.get(id).fate == TransactionStatus::Committed {
-                self.inspect_transaction(id, &mut renewals, sightings, meter)?;
+            if self.transactions.get(id).status == TransactionStatus::Committed {
+                self.inspect_transaction(id, &mut read_modify_writes, detected, meter)?;
             }
         }
-        meter.room::<Renewal>(renewals.capacity())?;
-        self.inspect_renewals(&mut renewals, sightings);
-        meter.give_back::<Renewal>(renewals.capacity());
+        meter.room::<ReadModifyWrite>(read_modify_writes.capacity())?;
+        self.detect_lost_updates(&mut read_modify_writes, detected);
+        meter.give_back::<ReadModifyWrite>(read_modify_writes.capacity());
         Ok(())
     }
 
     fn is_aborted(&self, append: &Append) -> bool {
-        self.transactions.get(append.writer).fate == TransactionStatus::Aborted
+        self.transactions.get(append.writer).status == TransactionStatus::Aborted
     }
 
     fn inspect_elements(
         &self,
         list: &List<'_>,
         (reader, key, read): (TxnId, KeyId, &[i64]),
-        sightings: &mut Sightings,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         let transactions = self.transactions;
         let name = transactions.keys[key.at()];
-        let who = || transactions.name(reader);
+        let subject = || transactions.name(reader);
         let (mut garbage, mut aborted) = (None, None);
-        if read.len() <= list.agreed {
+        if read.len() <= list.prefix_len {
             garbage = read.get(list.garbage_at);
             aborted = read.get(list.aborted_at);
         } else {
@@ -101,10 +101,10 @@ impl<'a> Lists<'_, 'a> {
             let mut sorted = read.to_vec();
             sorted.sort_unstable();
             if let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-                sightings.add(Name::DuplicateElements, transactions, &[reader], || {
+                detected.add(Name::DuplicateElements, transactions, &[reader], || {
                     format!(
                         "{} read {} more than once in {name}, where it was appended at most once",
-                        who(),
+                        subject(),
                         twice[0]
                     )
                 });
@@ -118,16 +118,19 @@ impl<'a> Lists<'_, 'a> {
             }
         }
         if let Some(value) = garbage {
-            sightings.add(Name::GarbageRead, transactions, &[reader], || {
-                format!("{} read {value} in {name}, which nobody appended", who())
+            detected.add(Name::GarbageRead, transactions, &[reader], || {
+                format!(
+                    "{} read {value} in {name}, which was never appended",
+                    subject()
+                )
             });
         }
         if let Some(append) = aborted.and_then(|value| self.find(key, *value)) {
-            sightings.add(Name::G1a, transactions, &[reader, append.writer], || {
+            detected.add(Name::G1a, transactions, &[reader, append.writer], || {
                 let writer = transactions.name(append.writer);
                 format!(
                     "{} read {} in {name}, which {writer} appended, but {writer} failed",
-                    who(),
+                    subject(),
                     append.value
                 )
             });
@@ -138,37 +141,37 @@ impl<'a> Lists<'_, 'a> {
     fn inspect_last_element(
         &self,
         (reader, key, read): (TxnId, KeyId, &[i64]),
-        sightings: &mut Sightings,
+        detected: &mut Detected,
     ) {
         let transactions = self.transactions;
         let Some(append) = self.last_read(reader, key, read) else {
             return;
         };
         if append.is_intermediate {
-            sightings.add(Name::G1b, transactions, &[reader, append.writer], || {
-                let (who, writer) = (transactions.name(reader), transactions.name(append.writer));
+            detected.add(Name::G1b, transactions, &[reader, append.writer], || {
+                let (subject, writer) = (transactions.name(reader), transactions.name(append.writer));
                 format!(
-                    "{who} read {} as the last that {writer} had appended to {}, but {writer} appended more",
+                    "{subject} read {} as the last element that {writer} appended to {}, but {writer} appended more",
                     append.value,
                     transactions.keys[key.at()]
                 )});
         }
     }
 
-    /// Looks for what was appended behind something that failed.
+    /// Detects dirty updates: appends that directly follow an aborted append.
     fn inspect_order(
         &self,
         key: KeyId,
-        sightings: &mut Sightings,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         let (list, transactions) = (self.list(key), self.transactions);
         let mut position = list.aborted_at;
-        while position < list.agreed {
+        while position < list.prefix_len {
             meter.work(1)?;
             let next = position + 1;
             let before = self.at(list, position as u32);
-            let after = (next < list.agreed)
+            let after = (next < list.prefix_len)
                 .then(|| self.at(list, next as u32))
                 .flatten();
             position = next;
@@ -176,10 +179,10 @@ impl<'a> Lists<'_, 'a> {
                 continue;
             };
             if self.is_aborted(before) && transactions.happened(after.writer) {
-                sightings.add(Name::DirtyUpdate, transactions, &[after.writer, before.writer], || {
+                detected.add(Name::DirtyUpdate, transactions, &[after.writer, before.writer], || {
                     let failed = transactions.name(before.writer);
                     format!(
-                        "{} appended {} to {} behind {}, which {failed} appended, but {failed} failed",
+                        "{} appended {} to {} after {}, which {failed} appended, but {failed} failed",
                         transactions.name(after.writer),
                         after.value,
                         transactions.keys[key.at()],
@@ -193,8 +196,8 @@ impl<'a> Lists<'_, 'a> {
     fn inspect_transaction(
         &self,
         id: TxnId,
-        renewals: &mut Vec<Renewal>,
-        sightings: &mut Sightings,
+        read_modify_writes: &mut Vec<ReadModifyWrite>,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         let transactions = self.transactions;
@@ -227,15 +230,17 @@ impl<'a> Lists<'_, 'a> {
                     let name = transactions.keys[step.key.at()];
                     if let Some(value) = future {
                         slot.is_broken = true;
-                        sightings.add(Name::FutureRead, transactions, &[id], || {
-                            let who = transactions.name(id);
-                            format!("{who} read {value} in {name} before it appended it itself")
+                        detected.add(Name::FutureRead, transactions, &[id], || {
+                            let subject = transactions.name(id);
+                            format!(
+                                "{subject} read {value} in {name} before appending that value itself"
+                            )
                         });
                     } else if !slot.allows(list) && !slot.is_broken {
                         slot.is_broken = true;
-                        sightings.add(Name::Internal, transactions, &[id], || {
+                        detected.add(Name::Internal, transactions, &[id], || {
                             format!(
-                                "{} read {name} in contradiction to what it had read of it and appended to it before",
+                                "{} read a value of {name} that contradicts its own earlier reads and appends",
                                 transactions.name(id)
                             )});
                     }
@@ -251,22 +256,22 @@ impl<'a> Lists<'_, 'a> {
         for slot in slots.iter().filter(|slot| slot.wrote && !slot.is_broken) {
             let list = self.list(slot.key);
             if let Some(base) = slot.base
-                && base.len() <= list.agreed
+                && base.len() <= list.prefix_len
                 && !list.is_ambiguous
             {
-                renewals.push((slot.key, base.len() as u32, id));
+                read_modify_writes.push((slot.key, base.len() as u32, id));
             }
         }
         Ok(())
     }
 
-    /// Whether a read shows a value.
+    /// Returns whether a read contains a value.
     fn shows(&self, key: KeyId, read: &[i64], value: i64) -> bool {
         let list = self.list(key);
         if list.is_ambiguous {
             return false;
         }
-        if read.len() > list.agreed {
+        if read.len() > list.prefix_len {
             return read.contains(&value);
         }
         self.find(key, value).is_some_and(|append| {
@@ -274,15 +279,22 @@ impl<'a> Lists<'_, 'a> {
         })
     }
 
-    /// Looks for transactions that read the same version of a list and both appended to it.
-    fn inspect_renewals(&self, renewals: &mut [Renewal], sightings: &mut Sightings) {
+    /// Detects lost updates: two transactions that read the same version of a list and both appended to it.
+    fn detect_lost_updates(
+        &self,
+        read_modify_writes: &mut [ReadModifyWrite],
+        detected: &mut Detected,
+    ) {
         let transactions = self.transactions;
-        renewals.sort_unstable();
-        let same = |a: &Renewal, b: &Renewal| (a.0, a.1) == (b.0, b.1);
-        for rivals in renewals.chunk_by(same).filter(|rivals| rivals.len() > 1) {
-            let (key, length, first) = rivals[0];
-            let second = rivals[1].2;
-            sightings.add(Name::LostUpdate, transactions, &[first, second], || {
+        read_modify_writes.sort_unstable();
+        let same = |a: &ReadModifyWrite, b: &ReadModifyWrite| (a.0, a.1) == (b.0, b.1);
+        for conflicting in read_modify_writes
+            .chunk_by(same)
+            .filter(|conflicting| conflicting.len() > 1)
+        {
+            let (key, length, first) = conflicting[0];
+            let second = conflicting[1].2;
+            detected.add(Name::LostUpdate, transactions, &[first, second], || {
                 format!(
                     "{} and {} both read {} as {} and appended to it",
                     transactions.name(first),

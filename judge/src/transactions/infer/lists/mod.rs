@@ -1,7 +1,7 @@
-//! Lists: a read shows all versions that came before it, so reads alone give the order of appends.
+//! Inference for lists. A read contains all earlier appends, so reads alone determine the version order.
 //!
-//! The longest read of a list gives its order, as far as every other read agrees (is a beginning of it).
-//! Appends that no read shows come after those that reads agree on, in an unknown order.
+//! The longest read of a list gives its order, up to the first position where another read disagrees. This is the
+//! list's *known prefix*. Appends that no read contains follow the known prefix, in an unknown order.
 
 mod edges;
 mod inspect;
@@ -10,11 +10,11 @@ use super::super::anomalies::Name;
 use super::super::intern::{Action, KeyId, TransactionStatus, Transactions, TxnId};
 use super::super::order::{self, VersionId};
 use super::super::witness::Shortened;
-use super::{Doubts, Sightings};
+use super::{Ambiguities, Detected};
 use crate::meter::{Exhausted, Meter};
 use rustc_hash::FxHashMap;
 
-/// An append, by its place among all appends.
+/// An index into [`Index::appends`].
 type AppendId = u32;
 
 const NOWHERE: u32 = u32::MAX;
@@ -24,29 +24,30 @@ struct Append {
     key: KeyId,
     value: i64,
     writer: TxnId,
-    /// Where the longest read shows it.
+    /// Position in the longest read, or `NOWHERE`.
     position: u32,
     /// Whether its transaction appended to the list again.
     is_intermediate: bool,
 }
 
-/// What is known of one list.
+/// What the reads reveal about one list.
 #[derive(Clone, Copy, Debug)]
 struct List<'a> {
     longest: &'a [i64],
     longest_reader: TxnId,
-    /// Where its appends begin in `Lists::order`.
+    /// Offset of this list's appends in [`Index::order`].
     start: usize,
-    /// So many elements of the longest read are certain: no read contradicts them, none stands twice.
-    agreed: usize,
-    /// The first elements of the longest read that nobody appended, and that a failed transaction did.
+    /// Length of the known prefix: the elements of the longest read that no read contradicts and that do not repeat.
+    prefix_len: usize,
+    /// Position of the first element of the longest read that was never appended.
     garbage_at: usize,
+    /// Position of the first element of the longest read that an aborted transaction appended.
     aborted_at: usize,
-    /// Whether a value was appended twice, so that reads don't tell by whom.
+    /// Whether a value was appended twice, so that reads do not identify its writer.
     is_ambiguous: bool,
 }
 
-/// What the reads of lists tell.
+/// The result of inference for all lists.
 pub(in super::super) struct Lists<'t, 'a> {
     transactions: &'t Transactions<'a>,
     index: Index<'a>,
@@ -56,43 +57,43 @@ struct Index<'a> {
     appends: Vec<Append>,
     by_value: FxHashMap<(KeyId, i64), AppendId>,
     lists: Vec<List<'a>>,
-    /// For every list its longest read as appends; `NOWHERE` where nobody appended the element.
+    /// The appends in the longest read of each list, concatenated. `NOWHERE` marks an element that was never appended.
     order: Vec<AppendId>,
-    /// For every place of `order` the last place up to it, in the same list, whose append happened.
+    /// For each entry of `order`, the nearest position at or before it in the same list whose append took effect.
     last_happened: Vec<u32>,
-    /// And the first place from it on, before the end of the certain order.
+    /// For each entry of `order`, the nearest position at or after it in the known prefix whose append took effect.
     next_happened: Vec<u32>,
-    /// Of each append its number among the versions that were there for others to read.
+    /// The version that each append installed, or `INITIAL` if it installed none.
     numbers: Vec<VersionId>,
 }
 
-/// Finds the versions, the anomalies that show without a cycle, and marks unknown transactions that
-/// somebody read from as having happened.
+/// Infers the versions and detects the anomalies that are not cycles. Indeterminate transactions whose appends were
+/// read are marked as observed.
 pub(in super::super) fn infer<'t, 'a>(
     transactions: &'t mut Transactions<'a>,
-    sightings: &mut Sightings,
-    doubts: &mut Doubts,
+    detected: &mut Detected,
+    ambiguities: &mut Ambiguities,
     meter: &mut Meter,
 ) -> Result<Lists<'t, 'a>, Exhausted> {
-    let mut index = Index::of(transactions, doubts, meter)?;
+    let mut index = Index::new(transactions, ambiguities, meter)?;
     index.find_longest(transactions, meter)?;
     index.order_appends(transactions, meter)?;
-    index.compare_reads(transactions, sightings, meter)?;
-    index.skip_what_did_not_happen(transactions, meter)?;
+    index.compare_reads(transactions, detected, meter)?;
+    index.build_skip_tables(transactions, meter)?;
     index.number(transactions, meter)?;
     let lists = Lists {
         transactions,
         index,
     };
-    lists.inspect(sightings, meter)?;
+    lists.inspect(detected, meter)?;
     Ok(lists)
 }
 
 impl<'a> Index<'a> {
-    /// Who appended what.
-    fn of(
+    /// Indexes the appends by list and value.
+    fn new(
         transactions: &Transactions<'a>,
-        doubts: &mut Doubts,
+        ambiguities: &mut Ambiguities,
         meter: &mut Meter,
     ) -> Result<Self, Exhausted> {
         meter.stage("indexing appends")?;
@@ -101,7 +102,7 @@ impl<'a> Index<'a> {
             longest: &[],
             longest_reader: TxnId(0),
             start: 0,
-            agreed: 0,
+            prefix_len: 0,
             garbage_at: usize::MAX,
             aborted_at: usize::MAX,
             is_ambiguous: false,
@@ -120,7 +121,7 @@ impl<'a> Index<'a> {
             .flat_map(|id| transactions.steps(id))
             .filter(|step| matches!(step.action, Action::Append(_)))
             .count();
-        // An entry of the map, a byte of control, and as much again for its free places.
+        // Each map entry also needs a control byte, and the total is doubled for spare capacity.
         meter.room::<Append>(count)?;
         meter.room::<(KeyId, i64, AppendId, u64)>(2 * count)?;
         index.appends.reserve_exact(count);
@@ -149,20 +150,20 @@ impl<'a> Index<'a> {
                 if *entry == next {
                     continue;
                 }
-                // A failed append of the same value is no rival: it did not happen.
-                let rival = index.appends[*entry as usize].writer;
-                let aborted = |id| transactions.get(id).fate == TransactionStatus::Aborted;
-                if aborted(rival) {
+                // An aborted append of the same value causes no ambiguity, because it did not take effect.
+                let other_writer = index.appends[*entry as usize].writer;
+                let aborted = |id| transactions.get(id).status == TransactionStatus::Aborted;
+                if aborted(other_writer) {
                     *entry = next;
                 } else if !aborted(id) {
                     let list = &mut index.lists[step.key.at()];
                     if !list.is_ambiguous {
                         list.is_ambiguous = true;
-                        doubts.add(|| {
+                        ambiguities.add(|| {
                             format!(
-                                "{value} was appended to {} by {} and by {}: reads don't tell whose they saw, so nothing is known of this list",
+                                "{value} was appended to {} by {} and by {}: reads cannot identify the writer, so this list cannot be checked",
                                 transactions.keys[step.key.at()],
-                                transactions.name(rival),
+                                transactions.name(other_writer),
                                 transactions.name(id)
                             )
                         });
@@ -202,7 +203,7 @@ impl<'a> Index<'a> {
         for at in 0..self.lists.len() {
             let list = &mut self.lists[at];
             list.start = self.order.len();
-            list.agreed = list.longest.len();
+            list.prefix_len = list.longest.len();
             meter.work(list.longest.len())?;
             for (position, value) in list.longest.iter().enumerate() {
                 let found = self.by_value.get(&(KeyId(at as u32), *value)).copied();
@@ -213,12 +214,12 @@ impl<'a> Index<'a> {
                 };
                 let append = &mut self.appends[found as usize];
                 if append.position != NOWHERE {
-                    list.agreed = list.agreed.min(position);
+                    list.prefix_len = list.prefix_len.min(position);
                     continue;
                 }
                 append.position = position as u32;
                 transactions.observe(append.writer);
-                if transactions.get(append.writer).fate == TransactionStatus::Aborted {
+                if transactions.get(append.writer).status == TransactionStatus::Aborted {
                     list.aborted_at = list.aborted_at.min(position);
                 }
             }
@@ -226,11 +227,11 @@ impl<'a> Index<'a> {
         Ok(())
     }
 
-    /// Compares every read with the longest one of its list.
+    /// Compares every read with the longest read of its list.
     fn compare_reads(
         &mut self,
         transactions: &mut Transactions<'a>,
-        sightings: &mut Sightings,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         meter.stage("comparing reads")?;
@@ -247,16 +248,16 @@ impl<'a> Index<'a> {
                 .zip(read)
                 .position(|(a, b)| a != b)
                 .unwrap_or(0);
-            list.agreed = list.agreed.min(differs);
+            list.prefix_len = list.prefix_len.min(differs);
             for value in &read[differs..] {
                 if let Some(append) = self.by_value.get(&(key, *value)) {
                     seen_elsewhere.push(self.appends[*append as usize].writer);
                 }
             }
-            sightings.add(Name::IncompatibleOrder, transactions, &[reader, list.longest_reader], || {
+            detected.add(Name::IncompatibleOrder, transactions, &[reader, list.longest_reader], || {
                 let name = transactions.keys[key.at()];
                 let why = format!(
-                    "{} read {name} as {} and {} read it as {}: neither is the beginning of the other",
+                    "{} read {name} as {} and {} read it as {}: neither is a prefix of the other",
                     transactions.name(reader),
                     Shortened(&read[differs.saturating_sub(2)..]),
                     transactions.name(list.longest_reader),
@@ -289,8 +290,8 @@ impl<'a> Index<'a> {
         Ok(())
     }
 
-    /// Lets a search for the neighbours of a place skip what failed or was never appended.
-    fn skip_what_did_not_happen(
+    /// Builds the tables that let neighbor lookups skip elements that were aborted or never appended.
+    fn build_skip_tables(
         &mut self,
         transactions: &Transactions<'a>,
         meter: &mut Meter,
@@ -299,20 +300,20 @@ impl<'a> Index<'a> {
         self.last_happened = vec![NOWHERE; self.order.len()];
         self.next_happened = vec![NOWHERE; self.order.len()];
         for list in &self.lists {
-            meter.work(list.agreed)?;
+            meter.work(list.prefix_len)?;
             let happened = |at: usize| {
                 let append = self.order[list.start + at];
                 append != NOWHERE && transactions.happened(self.appends[append as usize].writer)
             };
             let mut last = NOWHERE;
-            for at in 0..list.agreed {
+            for at in 0..list.prefix_len {
                 if happened(at) {
                     last = at as u32;
                 }
                 self.last_happened[list.start + at] = last;
             }
             let mut next = NOWHERE;
-            for at in (0..list.agreed).rev() {
+            for at in (0..list.prefix_len).rev() {
                 if happened(at) {
                     next = at as u32;
                 }
@@ -323,13 +324,13 @@ impl<'a> Index<'a> {
     }
 }
 
-/// What committed transactions read of lists.
+/// Returns all list reads of committed transactions.
 fn reads<'t, 'a>(
     transactions: &'t Transactions<'a>,
 ) -> impl Iterator<Item = (TxnId, KeyId, &'a [i64])> + 't {
     transactions
         .ids()
-        .filter(|id| transactions.get(*id).fate == TransactionStatus::Committed)
+        .filter(|id| transactions.get(*id).status == TransactionStatus::Committed)
         .flat_map(|id| transactions.steps(id).iter().map(move |step| (id, step)))
         .filter_map(|(id, step)| match step.action {
             Action::ReadList(list) => Some((id, step.key, list)),
@@ -352,26 +353,26 @@ impl<'a> Lists<'_, 'a> {
         self.index.appends.get(id as usize)
     }
 
-    /// The last append that happened among the first `end` of the certain order.
+    /// Returns the last effective append among the first `end` elements of the known prefix.
     fn last_before(&self, list: &List<'_>, end: usize) -> Option<&Append> {
-        let last = end.min(list.agreed).checked_sub(1)?;
+        let last = end.min(list.prefix_len).checked_sub(1)?;
         let position = self.index.last_happened[list.start + last];
         (position != NOWHERE).then(|| self.at(list, position))?
     }
 
-    /// The first append that happened at or after `start` in the certain order.
+    /// Returns the first effective append at or after `start` in the known prefix.
     fn first_from(&self, list: &List<'_>, start: usize) -> Option<&Append> {
-        if start >= list.agreed {
+        if start >= list.prefix_len {
             return None;
         }
         let position = self.index.next_happened[list.start + start];
         (position != NOWHERE).then(|| self.at(list, position))?
     }
 
-    /// The last append in a read that happened and was another transaction's.
+    /// Returns the last effective append in a read that was made by another transaction.
     fn last_read(&self, reader: TxnId, key: KeyId, read: &[i64]) -> Option<&Append> {
         let list = self.list(key);
-        if read.len() <= list.agreed {
+        if read.len() <= list.prefix_len {
             let mut last = self.last_before(list, read.len());
             while let Some(append) = last.filter(|append| append.writer == reader) {
                 last = self.last_before(list, append.position as usize);
@@ -385,8 +386,8 @@ impl<'a> Lists<'_, 'a> {
             .find_map(|value| self.find(key, *value).filter(others))
     }
 
-    /// Whether the certain order does not say where it stands: it comes after all of that order.
+    /// Returns whether an append lies outside the known prefix, and therefore after it.
     fn is_in_tail(&self, append: &Append) -> bool {
-        append.position == NOWHERE || append.position as usize >= self.list(append.key).agreed
+        append.position == NOWHERE || append.position as usize >= self.list(append.key).prefix_len
     }
 }

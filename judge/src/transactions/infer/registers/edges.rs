@@ -1,4 +1,4 @@
-//! The dependencies that registers show: see [the module](super) for what is known of their versions.
+//! Infers dependencies from register reads and writes, using the rules listed in the [parent module](super).
 
 use super::super::Evidence;
 use super::{Registers, Version};
@@ -8,12 +8,11 @@ use crate::transactions::graph::{Builder, Kinds, LATE_RW, Node, RW, VIA, WR};
 use crate::transactions::intern::{Action, KeyId, Transactions, TxnId};
 use crate::transactions::order::{self, Versions};
 
-/// Somebody who read a version.
+/// A read of a version by a transaction.
 type Reading = (KeyId, Version, TxnId);
 
-/// Of the writes that a transaction which both read and wrote a register must precede by real time, so
-/// many are made edges.
-const LATE_EDGES_MAX: usize = 64;
+/// Maximum number of direct real-time rw edges from a transaction that both read and wrote a register.
+const MAX_LATE_EDGES: usize = 64;
 
 impl Evidence for Registers<'_, '_> {
     fn transactions(&self) -> &Transactions<'_> {
@@ -23,7 +22,7 @@ impl Evidence for Registers<'_, '_> {
     fn add_edges(&self, graph: &mut Builder, meter: &mut Meter) -> Result<(), Exhausted> {
         meter.stage("finding dependencies")?;
         let mut readings: Vec<Reading> = Vec::new();
-        let mut renewals: Vec<Reading> = Vec::new();
+        let mut read_modify_writes: Vec<Reading> = Vec::new();
         for id in self.committed() {
             meter.work(1)?;
             for (key, version) in Registers::reads(self, id) {
@@ -40,10 +39,10 @@ impl Evidence for Registers<'_, '_> {
                     Version::Garbage | Version::Unknown => {}
                 }
             }
-            let renewed = self.renewals(id).into_iter();
-            renewals.extend(renewed.map(|(key, version)| (key, version, id)));
+            let modified = self.read_modify_writes(id).into_iter();
+            read_modify_writes.extend(modified.map(|(key, version)| (key, version, id)));
         }
-        meter.room::<Reading>(readings.capacity() + renewals.capacity())?;
+        meter.room::<Reading>(readings.capacity() + read_modify_writes.capacity())?;
         let mut writers: Vec<(KeyId, TxnId)> = self
             .index
             .writes
@@ -52,17 +51,17 @@ impl Evidence for Registers<'_, '_> {
             .map(|write| (write.key, write.writer))
             .collect();
         meter.room::<(KeyId, TxnId)>(writers.capacity())?;
-        for sorted in [&mut readings, &mut renewals] {
+        for sorted in [&mut readings, &mut read_modify_writes] {
             sorted.sort_unstable();
             sorted.dedup();
         }
         writers.sort_unstable();
         writers.dedup();
-        self.add_rw(&readings, &renewals, &writers, graph, meter)?;
+        self.add_rw(&readings, &read_modify_writes, &writers, graph, meter)?;
         if self.transactions.has_time {
             self.add_late_rw(&readings, &writers, graph, meter)?;
         }
-        meter.give_back::<Reading>(readings.capacity() + renewals.capacity());
+        meter.give_back::<Reading>(readings.capacity() + read_modify_writes.capacity());
         meter.give_back::<(KeyId, TxnId)>(writers.capacity());
         graph.settle(meter)
     }
@@ -73,7 +72,7 @@ impl Evidence for Registers<'_, '_> {
                 Version::Initial => order::INITIAL,
                 Version::Written(write) if self.write(write).writer != id => {
                     match self.index.numbers[write as usize] {
-                        // It was never there for others: what that means was looked at before.
+                        // Aborted and intermediate writes have no version. Reads of them were already reported.
                         order::INITIAL => continue,
                         number => number,
                     }
@@ -122,7 +121,7 @@ impl Evidence for Registers<'_, '_> {
                 }
                 Version::Written(_) if kind == RW => {
                     let old = self.written(version)?.value;
-                    self.renewals(to)
+                    self.read_modify_writes(to)
                         .contains(&(key, version))
                         .then(|| {
                             format!(
@@ -136,7 +135,7 @@ impl Evidence for Registers<'_, '_> {
                     let completed = operation.succeeded_at()?;
                     (completed < transactions.get(to).operation.invoked_at).then(|| {
                         format!(
-                            "{first} read {} in {name}, and {second} wrote {new} there after {}, which wrote {0}, was completed",
+                            "{first} read {} in {name}, and {second} wrote {new} there after {}, which wrote {0}, had completed",
                             old.value,
                             transactions.name(old.writer)
                         )
@@ -164,11 +163,11 @@ impl<'a> Registers<'_, 'a> {
         })
     }
 
-    /// From those who read a version to those who put another behind it.
+    /// Adds rw edges from the readers of each version to the transactions known to have overwritten it.
     fn add_rw(
         &self,
         readings: &[Reading],
-        renewals: &[Reading],
+        read_modify_writes: &[Reading],
         writers: &[(KeyId, TxnId)],
         graph: &mut Builder,
         meter: &mut Meter,
@@ -178,13 +177,16 @@ impl<'a> Registers<'_, 'a> {
             let (key, read) = version(&readers[0]);
             let sources: Vec<(TxnId, Kinds)> = readers.iter().map(|(.., id)| (*id, RW)).collect();
             let targets: Vec<TxnId> = if read == Version::Initial {
-                let start = writers.partition_point(|(of, _)| *of < key);
-                let of_key = writers[start..].iter().take_while(|(of, _)| *of == key);
+                let start = writers.partition_point(|(other, _)| *other < key);
+                let of_key = writers[start..]
+                    .iter()
+                    .take_while(|(other, _)| *other == key);
                 of_key.map(|(_, id)| *id).collect()
             } else {
-                let start = renewals.partition_point(|reading| version(reading) < (key, read));
+                let start =
+                    read_modify_writes.partition_point(|reading| version(reading) < (key, read));
                 let same = |reading: &&Reading| version(reading) == (key, read);
-                let of_version = renewals[start..].iter().take_while(same);
+                let of_version = read_modify_writes[start..].iter().take_while(same);
                 of_version.map(|(.., id)| *id).collect()
             };
             meter.work(sources.len() + targets.len())?;
@@ -193,9 +195,9 @@ impl<'a> Registers<'_, 'a> {
         graph.settle(meter)
     }
 
-    /// From those who read a version to those who wrote the register after that version's writer was
-    /// completed. Every register has a chain of junctions from which its writers are reached in the
-    /// order of their invocations.
+    /// Adds rw edges from the readers of each version to the writers of the register that were invoked after that
+    /// version's writer completed. Each register has a chain of junction nodes that reaches its writers in invocation
+    /// order.
     fn add_late_rw(
         &self,
         readings: &[Reading],
@@ -206,8 +208,8 @@ impl<'a> Registers<'_, 'a> {
         let mut of_keys = writers.chunk_by(|a, b| a.0 == b.0).peekable();
         for readings in readings.chunk_by(|a, b| a.0 == b.0) {
             let key = readings[0].0;
-            while of_keys.next_if(|of| of[0].0 < key).is_some() {}
-            let Some(writers) = of_keys.next_if(|of| of[0].0 == key) else {
+            while of_keys.next_if(|group| group[0].0 < key).is_some() {}
+            let Some(writers) = of_keys.next_if(|group| group[0].0 == key) else {
                 continue;
             };
             meter.work(writers.len() + readings.len())?;
@@ -237,13 +239,13 @@ impl<'a> Registers<'_, 'a> {
                     }
                     continue;
                 };
-                // The chain would lead back to the reader: it is entered behind it. Of those before it,
-                // the ones suffice that none of them precedes in real time.
+                // The chain would lead back to the reader, so enter it just after the reader. The skipped writers get
+                // direct edges, unless another skipped writer precedes them in real time.
                 if let Some(junction) = chain.get(own + 1) {
                     graph.edge(reader.0, *junction, LATE_RW);
                 }
                 let mut completed_first = usize::MAX;
-                for at in (first..own).take(LATE_EDGES_MAX) {
+                for at in (first..own).take(MAX_LATE_EDGES) {
                     meter.work(1)?;
                     if operation(at).invoked_at > completed_first {
                         break;

@@ -1,13 +1,13 @@
-//! Anomalies of registers that show without a cycle.
+//! Detects the register anomalies that are not dependency cycles.
 
-use super::super::Sightings;
+use super::super::Detected;
 use super::{Registers, Version};
 use crate::Value;
 use crate::meter::{Exhausted, Meter};
 use crate::transactions::anomalies::Name;
 use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId, TxnStep};
 
-/// What one transaction last read of a register or wrote to it.
+/// The value that one transaction last read from or wrote to a register.
 struct Slot<'a> {
     key: KeyId,
     holds: &'a Value,
@@ -17,36 +17,36 @@ struct Slot<'a> {
 impl<'a> Registers<'_, 'a> {
     pub(super) fn inspect(
         &self,
-        sightings: &mut Sightings,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        meter.stage("looking at what transactions read")?;
-        let mut renewals: Vec<(KeyId, Version, TxnId)> = Vec::new();
+        meter.stage("checking the reads of transactions")?;
+        let mut read_modify_writes: Vec<(KeyId, Version, TxnId)> = Vec::new();
         for id in self.committed() {
-            self.inspect_transaction(id, sightings, meter)?;
-            for (key, version) in self.renewals(id) {
+            self.inspect_transaction(id, detected, meter)?;
+            for (key, version) in self.read_modify_writes(id) {
                 if !matches!(version, Version::Initial | Version::Written(_)) {
                     continue;
                 }
-                renewals.push((key, version, id));
-                self.inspect_renewal(id, key, version, sightings);
+                read_modify_writes.push((key, version, id));
+                self.detect_dirty_update(id, key, version, detected);
             }
         }
-        meter.room::<(KeyId, Version, TxnId)>(renewals.capacity())?;
-        renewals.sort_unstable();
-        for rivals in renewals.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
-            if let [(key, version, first), (.., second), ..] = rivals {
-                self.lost_update(*key, *version, [*first, *second], sightings);
+        meter.room::<(KeyId, Version, TxnId)>(read_modify_writes.capacity())?;
+        read_modify_writes.sort_unstable();
+        for conflicting in read_modify_writes.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
+            if let [(key, version, first), (.., second), ..] = conflicting {
+                self.lost_update(*key, *version, [*first, *second], detected);
             }
         }
-        meter.give_back::<(KeyId, Version, TxnId)>(renewals.capacity());
+        meter.give_back::<(KeyId, Version, TxnId)>(read_modify_writes.capacity());
         Ok(())
     }
 
     fn inspect_transaction(
         &self,
         id: TxnId,
-        sightings: &mut Sightings,
+        detected: &mut Detected,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         let transactions = self.transactions;
@@ -71,15 +71,15 @@ impl<'a> Registers<'_, 'a> {
                     && matches!(version, Version::Written(write) if self.write(write).writer == id)
                     && steps[at + 1..].iter().any(is_this_write);
                 if is_future {
-                    sightings.add(Name::FutureRead, transactions, &[id], || {
+                    detected.add(Name::FutureRead, transactions, &[id], || {
                         format!(
-                            "{} read {value} in {} before it wrote it itself",
+                            "{} read {value} in {} before writing that value itself",
                             transactions.name(id),
                             transactions.keys[step.key.at()]
                         )
                     });
                 }
-                self.inspect_read(id, step.key, value, version, sightings);
+                self.inspect_read(id, step.key, value, version, detected);
             }
             let Some(known) = known else {
                 slots.push(Slot {
@@ -93,7 +93,7 @@ impl<'a> Registers<'_, 'a> {
             let holds = std::mem::replace(&mut slot.holds, value);
             if is_read && holds != value && !is_future && !slot.is_broken {
                 slot.is_broken = true;
-                sightings.add(Name::Internal, transactions, &[id], || {
+                detected.add(Name::Internal, transactions, &[id], || {
                     format!(
                         "{} read {value} in {}, where it had last read or written {holds}",
                         transactions.name(id),
@@ -111,52 +111,61 @@ impl<'a> Registers<'_, 'a> {
         key: KeyId,
         value: &Value,
         version: Version,
-        sightings: &mut Sightings,
+        detected: &mut Detected,
     ) {
         let transactions = self.transactions;
-        let (who, name) = (|| transactions.name(reader), transactions.keys[key.at()]);
+        let (subject, name) = (|| transactions.name(reader), transactions.keys[key.at()]);
         let write = match version {
             Version::Initial | Version::Unknown => return,
             Version::Garbage => {
-                return sightings.add(Name::GarbageRead, transactions, &[reader], || {
-                    format!("{} read {value} in {name}, which nobody wrote", who())
+                return detected.add(Name::GarbageRead, transactions, &[reader], || {
+                    format!(
+                        "{} read {value} in {name}, which was never written",
+                        subject()
+                    )
                 });
             }
             Version::Written(write) => self.write(write),
         };
-        let concerned = [reader, write.writer];
+        let involved = [reader, write.writer];
         let writer = || transactions.name(write.writer);
-        if transactions.get(write.writer).fate == TransactionStatus::Aborted {
-            sightings.add(Name::G1a, transactions, &concerned, || {
+        if transactions.get(write.writer).status == TransactionStatus::Aborted {
+            detected.add(Name::G1a, transactions, &involved, || {
                 let writer = writer();
                 format!(
                     "{} read {value} in {name}, which {writer} wrote, but {writer} failed",
-                    who()
+                    subject()
                 )
             });
         } else if write.is_intermediate && write.writer != reader {
-            sightings.add(Name::G1b, transactions, &concerned, || {
+            detected.add(Name::G1b, transactions, &involved, || {
                 let writer = writer();
                 format!(
-                    "{} read {value} in {name}, which {writer} wrote, but {writer} overwrote it at once",
-                    who()
+                    "{} read {value} in {name}, which {writer} wrote, but {writer} overwrote it before committing",
+                    subject()
                 )});
         }
     }
 
-    fn inspect_renewal(&self, id: TxnId, key: KeyId, version: Version, sightings: &mut Sightings) {
+    fn detect_dirty_update(
+        &self,
+        id: TxnId,
+        key: KeyId,
+        version: Version,
+        detected: &mut Detected,
+    ) {
         let transactions = self.transactions;
         let Version::Written(write) = version else {
             return;
         };
         let write = self.write(write);
-        if transactions.get(write.writer).fate != TransactionStatus::Aborted {
+        if transactions.get(write.writer).status != TransactionStatus::Aborted {
             return;
         }
-        sightings.add(Name::DirtyUpdate, transactions, &[id, write.writer], || {
+        detected.add(Name::DirtyUpdate, transactions, &[id, write.writer], || {
             let failed = transactions.name(write.writer);
             format!(
-                "{} wrote {} upon {}, which {failed} wrote, but {failed} failed",
+                "{} wrote {} after reading {}, which {failed} wrote, but {failed} failed",
                 transactions.name(id),
                 transactions.keys[key.at()],
                 write.value
@@ -168,19 +177,19 @@ impl<'a> Registers<'_, 'a> {
         &self,
         key: KeyId,
         version: Version,
-        rivals: [TxnId; 2],
-        sightings: &mut Sightings,
+        conflicting: [TxnId; 2],
+        detected: &mut Detected,
     ) {
         let transactions = self.transactions;
         let value = match version {
             Version::Written(write) => self.write(write).value,
             _ => &Value::Nil,
         };
-        sightings.add(Name::LostUpdate, transactions, &rivals, || {
+        detected.add(Name::LostUpdate, transactions, &conflicting, || {
             format!(
-                "{} and {} both read {value} in {} and wrote it anew",
-                transactions.name(rivals[0]),
-                transactions.name(rivals[1]),
+                "{} and {} both read {value} in {} and then overwrote it",
+                transactions.name(conflicting[0]),
+                transactions.name(conflicting[1]),
                 transactions.keys[key.at()]
             )
         });

@@ -1,21 +1,20 @@
-//! Registers: a read shows one version and not those before it, so less is known of their order than of
-//! lists.
+//! Inference for registers. A read reveals only one version, so less is known about the version order than for lists.
 //!
-//! What is known, for registers whose written values are distinct:
+//! If the values written to a register are distinct, these rules hold:
 //!
-//! - a read names the transaction that wrote what it saw;
-//! - nil comes before everything that was written;
-//! - a transaction that read a version and then wrote the register put its own version behind that one,
-//!   and whoever read the same version came before it;
-//! - for the models that respect real time: what was written by a transaction that was invoked after the
-//!   writer of a version was completed comes behind that version.
+//! - A read identifies the transaction that wrote its value.
+//! - Nil precedes every written version.
+//! - If a transaction read a version and then wrote the register, its version follows the one it read, and every other
+//!   reader of that version precedes it.
+//! - In models that respect real time, a version precedes the writes of all transactions invoked after its writer
+//!   completed.
 
 mod edges;
 mod inspect;
 
 use super::super::intern::{Action, KeyId, TransactionStatus, Transactions, TxnId};
 use super::super::order::{self, VersionId};
-use super::{Doubts, Sightings};
+use super::{Ambiguities, Detected};
 use crate::Value;
 use crate::meter::{Exhausted, Meter};
 use rustc_hash::FxHashMap;
@@ -29,7 +28,7 @@ struct Write<'a> {
     writer: TxnId,
     /// Whether its transaction wrote the register again.
     is_intermediate: bool,
-    /// Whether another transaction, or the initial state, has the same value: a read doesn't name its
+    /// Whether another transaction or the initial state has the same value, so that a read does not identify its
     /// writer.
     is_ambiguous: bool,
 }
@@ -37,16 +36,16 @@ struct Write<'a> {
 /// The version that a read saw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Version {
-    /// What was there before anything was written.
+    /// The initial state of the register.
     Initial,
     Written(WriteId),
-    /// Nobody wrote it.
+    /// A value that was never written.
     Garbage,
-    /// Nobody knows who wrote it.
+    /// A value whose writer cannot be identified.
     Unknown,
 }
 
-/// What the reads of registers tell.
+/// The result of inference for all registers.
 pub(in super::super) struct Registers<'t, 'a> {
     transactions: &'t Transactions<'a>,
     index: Index<'a>,
@@ -55,35 +54,35 @@ pub(in super::super) struct Registers<'t, 'a> {
 struct Index<'a> {
     writes: Vec<Write<'a>>,
     by_value: FxHashMap<(KeyId, &'a Value), WriteId>,
-    /// What each step read, by its place among all steps; of what did not read, or is not known to have
-    /// happened, nothing.
+    /// The version that each step read, by global step index. `None` for writes and for the steps of transactions that
+    /// are not known to have committed.
     seen: Vec<Option<Version>>,
-    /// Of each write its number among the versions that were there for others to read.
+    /// The version that each write installed, or `INITIAL` if it installed none.
     numbers: Vec<VersionId>,
 }
 
-/// Finds the versions, the anomalies that show without a cycle, and marks unknown transactions that
-/// somebody read from as having happened.
+/// Infers the versions and detects the anomalies that are not cycles. Indeterminate transactions whose writes were read
+/// are marked as observed.
 pub(in super::super) fn infer<'t, 'a>(
     transactions: &'t mut Transactions<'a>,
-    sightings: &mut Sightings,
-    doubts: &mut Doubts,
+    detected: &mut Detected,
+    ambiguities: &mut Ambiguities,
     meter: &mut Meter,
 ) -> Result<Registers<'t, 'a>, Exhausted> {
-    let mut index = Index::of(transactions, meter)?;
-    index.observe(transactions, doubts, meter)?;
+    let mut index = Index::new(transactions, meter)?;
+    index.observe(transactions, ambiguities, meter)?;
     index.number(transactions, meter)?;
     let registers = Registers {
         transactions,
         index,
     };
-    registers.inspect(sightings, meter)?;
+    registers.inspect(detected, meter)?;
     Ok(registers)
 }
 
 impl<'a> Index<'a> {
-    /// Who wrote what.
-    fn of(transactions: &Transactions<'a>, meter: &mut Meter) -> Result<Self, Exhausted> {
+    /// Indexes the writes by register and value.
+    fn new(transactions: &Transactions<'a>, meter: &mut Meter) -> Result<Self, Exhausted> {
         meter.stage("indexing writes")?;
         let count = transactions
             .ids()
@@ -91,7 +90,7 @@ impl<'a> Index<'a> {
             .filter(|step| matches!(step.action, Action::Write(_)))
             .count();
         meter.room::<Write<'_>>(count)?;
-        // An entry of the map, a byte of control, and as much again for its free places.
+        // Each map entry also needs a control byte, and the total is doubled for spare capacity.
         meter.room::<(KeyId, &Value, WriteId, u64)>(2 * count)?;
         let mut index = Index {
             writes: Vec::with_capacity(count),
@@ -100,7 +99,7 @@ impl<'a> Index<'a> {
             numbers: Vec::new(),
         };
         index.by_value.reserve(count);
-        let aborted = |id| transactions.get(id).fate == TransactionStatus::Aborted;
+        let aborted = |id| transactions.get(id).status == TransactionStatus::Aborted;
         let mut written_by = vec![(TxnId(u32::MAX), 0); transactions.keys.len()];
         for id in transactions.ids() {
             for step in transactions.steps(id) {
@@ -125,10 +124,10 @@ impl<'a> Index<'a> {
                 if *entry == next {
                     continue;
                 }
-                let rival = index.writes[*entry as usize].writer;
-                // A failed write of the same value is no rival: it did not happen. And of two writes by
-                // one transaction the later counts.
-                if aborted(rival) || rival == id {
+                let other_writer = index.writes[*entry as usize].writer;
+                // An aborted write of the same value causes no ambiguity, because it did not take effect. If one
+                // transaction wrote the value twice, the later write counts.
+                if aborted(other_writer) || other_writer == id {
                     *entry = next;
                 } else if !aborted(id) {
                     index.writes[*entry as usize].is_ambiguous = true;
@@ -150,18 +149,18 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Finds what was read, and marks those who wrote it.
+    /// Resolves each read to a version, and marks its writer as observed.
     fn observe(
         &mut self,
         transactions: &mut Transactions<'a>,
-        doubts: &mut Doubts,
+        ambiguities: &mut Ambiguities,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        meter.stage("looking whose writes were read")?;
+        meter.stage("matching reads to writes")?;
         meter.room::<Option<Version>>(transactions.steps_total())?;
         self.seen = vec![None; transactions.steps_total()];
         for id in transactions.ids() {
-            if transactions.get(id).fate != TransactionStatus::Committed {
+            if transactions.get(id).status != TransactionStatus::Committed {
                 continue;
             }
             for at in 0..transactions.steps(id).len() {
@@ -176,9 +175,9 @@ impl<'a> Index<'a> {
                     Version::Written(write) => {
                         transactions.observe(self.writes[write as usize].writer);
                     }
-                    Version::Unknown => doubts.add(|| {
+                    Version::Unknown => ambiguities.add(|| {
                         format!(
-                            "{} read {value} in {}, and nobody can say who wrote it: the register had that value more than once, or other operations change it",
+                            "{} read {value} in {}, but its writer cannot be identified: the register held that value more than once, or unsupported operations modify it",
                             transactions.name(id),
                             transactions.keys[step.key.at()]
                         )
@@ -205,7 +204,7 @@ impl<'a> Index<'a> {
 }
 
 impl<'a> Registers<'_, 'a> {
-    /// What each step of a transaction read.
+    /// Returns the version that each step of a transaction read.
     fn seen(&self, id: TxnId) -> &[Option<Version>] {
         let first = self.transactions.first_step(id);
         &self.index.seen[first..first + self.transactions.steps(id).len()]
@@ -215,19 +214,19 @@ impl<'a> Registers<'_, 'a> {
         &self.index.writes[id as usize]
     }
 
-    /// What a transaction read of registers, step by step.
+    /// Returns a transaction's reads in program order.
     fn reads(&self, id: TxnId) -> impl Iterator<Item = (KeyId, Version)> + '_ {
         let steps = self.transactions.steps(id).iter().zip(self.seen(id));
         steps.filter_map(|(step, seen)| Some((step.key, (*seen)?)))
     }
 
-    /// The registers that a transaction wrote after it had read them, with the version that it first
-    /// read. What it reads after a write is its own.
-    fn renewals(&self, id: TxnId) -> Vec<(KeyId, Version)> {
+    /// Returns the registers that a transaction read and then wrote, each with the version it read first. Reads after a
+    /// write are ignored, since they see the transaction's own value.
+    fn read_modify_writes(&self, id: TxnId) -> Vec<(KeyId, Version)> {
         let steps = self.transactions.steps(id);
         let mut by_key: Vec<(KeyId, usize)> = steps.iter().map(|step| step.key).zip(0..).collect();
         by_key.sort_unstable();
-        let renewal = |of_key: &[(KeyId, usize)]| {
+        let read_modify_write = |of_key: &[(KeyId, usize)]| {
             let (key, first) = of_key[0];
             let version = self.seen(id)[first]?;
             let mut later = of_key[1..].iter().map(|(_, at)| steps[*at].action);
@@ -237,13 +236,13 @@ impl<'a> Registers<'_, 'a> {
         };
         by_key
             .chunk_by(|a, b| a.0 == b.0)
-            .filter_map(renewal)
+            .filter_map(read_modify_write)
             .collect()
     }
 
     fn committed(&self) -> impl Iterator<Item = TxnId> + '_ {
         self.transactions
             .ids()
-            .filter(|id| self.transactions.get(*id).fate == TransactionStatus::Committed)
+            .filter(|id| self.transactions.get(*id).status == TransactionStatus::Committed)
     }
 }

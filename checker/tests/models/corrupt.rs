@@ -1,11 +1,11 @@
-//! Small histories that are often wrong.
+//! Generates small histories and corrupts them at random, so that many are invalid.
 
 use checker::generate::{self, Kind};
 use checker::{Event, History, Mop, Op, Phase, Reason, Ret, Seen, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
-/// A history of a few operations, spoiled.
+/// Generates a corrupted history of a few operations.
 pub fn small(kind: Kind, values: usize, seed: u64, rng: &mut Pcg64) -> History {
     let mut history = generate::History {
         model: kind,
@@ -18,17 +18,17 @@ pub fn small(kind: Kind, values: usize, seed: u64, rng: &mut Pcg64) -> History {
         seed,
     }
     .generate()
-    .expect("small histories can be made");
-    spoil(&mut history, rng);
+    .expect("the parameters are valid");
+    corrupt(&mut history, rng);
     history
 }
 
-/// Spoils a history: other results, other outcomes, another order of events.
-pub fn spoil(history: &mut History, rng: &mut Pcg64) {
+/// Randomly changes the results, the outcomes and the order of a history's events.
+pub fn corrupt(history: &mut History, rng: &mut Pcg64) {
     for _ in 0..rng.random_range(0..7) {
         let at = rng.random_range(0..history.events.len() - 1);
         if rng.random_bool(0.6) {
-            // Neighbours of different processes change places.
+            // Swap adjacent events of different processes.
             let [a, b] = &mut history.events[at..at + 2] else {
                 continue;
             };
@@ -38,7 +38,7 @@ pub fn spoil(history: &mut History, rng: &mut Pcg64) {
             continue;
         }
         if rng.random_bool(0.3) {
-            // It saw what another like it saw.
+            // Copy the result of another, identical operation.
             let other = &history.events[rng.random_range(0..history.events.len())];
             let event = &history.events[at];
             let sees =
@@ -50,7 +50,7 @@ pub fn spoil(history: &mut History, rng: &mut Pcg64) {
         }
         let event = &mut history.events[at];
         if event.phase != Phase::Invoke {
-            event.phase = spoiled(event, rng);
+            event.phase = corrupted_phase(event, rng);
         }
     }
     for (at, event) in history.events.iter_mut().enumerate() {
@@ -59,7 +59,7 @@ pub fn spoil(history: &mut History, rng: &mut Pcg64) {
     }
 }
 
-fn spoiled(event: &Event, rng: &mut Pcg64) -> Phase {
+fn corrupted_phase(event: &Event, rng: &mut Pcg64) -> Phase {
     let mut number = || rng.random_range(0..6);
     let value = match (number(), &event.op) {
         (0, _) => Value::Nil,

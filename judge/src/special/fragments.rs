@@ -1,13 +1,14 @@
-//! Texts that are put, appended to and read, where the same suffix may be used several times.
+//! Decides linearizability of a string with put, append and read, where the same suffix may be appended several times.
 //!
-//! A text that was read is taken apart from its end. A piece can only come from an operation that began before the read
-//! ended, and that was not overwritten for certain before the read began. With its maker known for each piece, the history is
-//! that of a register with unique values, as in [`texts`](super::texts).
+//! Each string that was read is split into fragments, starting from its end. A fragment can only come from an operation
+//! that began before the read completed and was not definitely overwritten before the read began. Once the writer of
+//! each fragment is known, the history is equivalent to that of a register with unique values, as in
+//! [`texts`](super::texts).
 //!
-//! Where several makers remain, the latest is guessed. An order that is found holds whatever was guessed. That there is none
-//! counts only if it follows from the reads without a guess.
+//! If several writers are possible, the latest one is guessed. A linearization is valid regardless of the guesses, but
+//! a refutation counts only if it follows from the reads that needed no guess.
 //!
-//! Premise: nil at first; no cas, no numbers and no empty texts.
+//! Precondition: the initial value is nil, and there are no CAS operations, numbers or empty strings.
 
 use super::{NEVER, Proof, Span, spans};
 use crate::history::Operation;
@@ -16,29 +17,29 @@ use crate::linearizability::Linearizable;
 use crate::{Event, Op, Phase, Ret, Value};
 use rustc_hash::FxHashMap;
 
-/// Of operations with one text, and of different lengths of texts: each is tried for each piece.
-const CHOICES_MAX: usize = 32;
+/// Maximum number of operations with the same string, and of distinct string lengths. Each is tried for every fragment.
+const MAX_CHOICES: usize = 32;
 
-struct Pieces<'a> {
+struct Fragments<'a> {
     spans: Vec<Span<'a>>,
-    /// The spans that put or append a text; nil is the empty one.
-    makers: FxHashMap<&'a [u8], Vec<usize>>,
+    /// The spans that put or append each string. Nil is represented by the empty string.
+    writers: FxHashMap<&'a [u8], Vec<usize>>,
     lengths: Vec<usize>,
-    /// Deadlines of puts in order, each with the latest call of those up to it.
+    /// The sorted deadlines of the puts, each with the latest call among the puts up to it.
     puts: Vec<(u32, u32)>,
 }
 
-/// The span that left a text; `None`: it was so at first.
-type Maker = Option<usize>;
+/// The span that wrote a fragment, or `None` for the initial value.
+type Writer = Option<usize>;
 
 pub(crate) fn prove(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     operations
         .iter()
         .find(|one| matches!(one.op(), Op::Concat { .. }))?;
-    let pieces = Pieces::of(spans(operations, end))?;
+    let fragments = Fragments::new(spans(operations, end))?;
     let mut guessed = false;
-    match pieces.as_register(operations, true, &mut guessed)? {
-        Err(_) if guessed => pieces
+    match fragments.as_register(operations, true, &mut guessed)? {
+        Err(_) if guessed => fragments
             .as_register(operations, false, &mut guessed)
             .filter(Result::is_err),
         proof => Some(proof),
@@ -53,9 +54,9 @@ fn bytes(value: &Value) -> Option<&[u8]> {
     }
 }
 
-impl<'a> Pieces<'a> {
-    fn of(spans: Vec<Span<'a>>) -> Option<Self> {
-        let mut makers: FxHashMap<&[u8], Vec<usize>> = FxHashMap::default();
+impl<'a> Fragments<'a> {
+    fn new(spans: Vec<Span<'a>>) -> Option<Self> {
+        let mut writers: FxHashMap<&[u8], Vec<usize>> = FxHashMap::default();
         let (mut lengths, mut puts) = (Vec::new(), Vec::new());
         for (at, span) in spans.iter().enumerate() {
             let text = match span.op {
@@ -71,9 +72,9 @@ impl<'a> Pieces<'a> {
             if !lengths.contains(&text.len()) {
                 lengths.push(text.len());
             }
-            let alike = makers.entry(text).or_default();
+            let alike = writers.entry(text).or_default();
             alike.push(at);
-            if alike.len().max(lengths.len()) > CHOICES_MAX {
+            if alike.len().max(lengths.len()) > MAX_CHOICES {
                 return None;
             }
         }
@@ -83,14 +84,15 @@ impl<'a> Pieces<'a> {
         }
         Some(Self {
             spans,
-            makers,
+            writers,
             lengths,
             puts,
         })
     }
 
-    /// The makers of a text from its end to its beginning, or none if a piece has none. Tells whether one was guessed.
-    fn take_apart(&self, mut text: &[u8], read: &Span<'_>, chain: &mut Vec<Maker>) -> bool {
+    /// Fills `chain` with the writers of a string's fragments from last to first, or clears it if a fragment has no
+    /// writer. Returns whether any writer was guessed.
+    fn split(&self, mut text: &[u8], read: &Span<'_>, chain: &mut Vec<Writer>) -> bool {
         let over = self
             .puts
             .partition_point(|(deadline, _)| *deadline < read.call);
@@ -98,14 +100,14 @@ impl<'a> Pieces<'a> {
         let mut guessed = false;
         chain.clear();
         loop {
-            // A maker, and how much of the text was there before it.
+            // The best writer so far, and the length of the string before its fragment.
             let mut latest = (text.is_empty() && since.is_none()).then_some((None, None));
             for cut in self
                 .lengths
                 .iter()
                 .filter_map(|length| text.len().checked_sub(*length))
             {
-                for &at in self.makers.get(&text[cut..]).into_iter().flatten() {
+                for &at in self.writers.get(&text[cut..]).into_iter().flatten() {
                     let span = &self.spans[at];
                     let appends = matches!(span.op, Op::Concat { .. });
                     if (appends || cut == 0)
@@ -117,11 +119,11 @@ impl<'a> Pieces<'a> {
                     }
                 }
             }
-            let Some((maker, before)) = latest else {
+            let Some((writer, before)) = latest else {
                 chain.clear();
                 return guessed;
             };
-            chain.push(maker);
+            chain.push(writer);
             let Some(cut) = before else { return guessed };
             text = &text[..cut];
         }
@@ -133,14 +135,14 @@ impl<'a> Pieces<'a> {
         may_guess: bool,
         guessed: &mut bool,
     ) -> Option<Proof> {
-        // Whose text each span found, and the read that tells so.
-        let mut found: Vec<Option<(Maker, usize)>> = vec![None; self.spans.len()];
+        // For each span, the writer whose result it observed, and the read that shows this.
+        let mut found: Vec<Option<(Writer, usize)>> = vec![None; self.spans.len()];
         let mut chain = Vec::new();
         for (at, read) in self.spans.iter().enumerate() {
             let Some(Ret::Value(value)) = read.ret else {
                 continue;
             };
-            if self.take_apart(bytes(value)?, read, &mut chain) {
+            if self.split(bytes(value)?, read, &mut chain) {
                 *guessed = true;
                 if !may_guess {
                     continue;
@@ -149,24 +151,26 @@ impl<'a> Pieces<'a> {
             if chain.is_empty() {
                 return Some(Err(vec![read.at]));
             }
-            for (later, maker) in [at].iter().chain(chain.iter().flatten()).zip(&chain) {
-                let (known, by) = *found[*later].get_or_insert((*maker, read.at));
-                if known != *maker {
+            for (later, writer) in [at].iter().chain(chain.iter().flatten()).zip(&chain) {
+                let (known, by) = *found[*later].get_or_insert((*writer, read.at));
+                if known != *writer {
                     return Some(Err(vec![by, read.at]));
                 }
             }
         }
-        let value = |maker: Maker| maker.map_or(Value::Nil, |at| Value::Int(at as i64));
+        let value = |writer: Writer| writer.map_or(Value::Nil, |at| Value::Int(at as i64));
         let mut events = Vec::with_capacity(found.len());
         for (at, (span, found)) in self.spans.iter().zip(found).enumerate() {
             let (key, own) = (SINGLE_KEY, value(Some(at)));
             let (op, ret) = match (span.op, found) {
                 (Op::Read { .. }, None) => continue,
-                (Op::Read { .. }, Some((maker, _))) => (Op::Read { key }, Ret::Value(value(maker))),
-                (_, Some((maker, _))) => (
+                (Op::Read { .. }, Some((writer, _))) => {
+                    (Op::Read { key }, Ret::Value(value(writer)))
+                }
+                (_, Some((writer, _))) => (
                     Op::Cas {
                         key,
-                        from: value(maker),
+                        from: value(writer),
                         to: own,
                     },
                     Ret::Done,
@@ -189,7 +193,7 @@ impl<'a> Pieces<'a> {
             completed_at: (span.deadline != NEVER).then_some(span.deadline as usize),
         }));
         let back =
-            |places: Vec<u32>| Vec::from_iter(places.iter().map(|at| events[*at as usize].0.at));
+            |indices: Vec<u32>| Vec::from_iter(indices.iter().map(|at| events[*at as usize].0.at));
         Some(
             Linearizable::cas_register()
                 .at_first_try(&register)?

@@ -1,4 +1,6 @@
-//! What reads demand of the commit order, worked out on bare numbers.
+//! Derives the constraints that reads impose on the commit order, and looks for a cycle among them.
+//!
+//! Transactions and registers are dense integer ids here; [`Names`] translates them for messages.
 
 use super::CommitOrder;
 use crate::graph::{Rows, in_order, short_circle, shortest};
@@ -8,18 +10,19 @@ use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// The transactions that happened. Each has a number that grows within its session; the initial state has the last.
+/// The reads and writes of the transactions that took effect. Ids increase within a session, and the last id stands for
+/// the initial state.
 pub(super) struct Accesses {
     /// The transactions of each session.
     pub sessions: Rows<u32>,
-    /// Of each transaction, in the order of its steps: a register, and from whom it read it.
+    /// The reads of each transaction in program order, as (register, writer).
     pub reads: Rows<(u32, u32)>,
-    /// The registers that each wrote, sorted.
+    /// The registers that each transaction wrote, sorted.
     pub writes: Rows<u32>,
     pub keys: usize,
 }
 
-/// What the numbers stand for.
+/// Translates ids back into the terms of the history.
 pub(super) trait Names {
     fn index(&self, txn: u32) -> u64;
     fn process(&self, txn: u32) -> u64;
@@ -27,14 +30,14 @@ pub(super) trait Names {
     fn value(&self, writer: u32, key: u32) -> String;
 }
 
-/// In words, and the indices of the transactions that show it.
+/// A description of a violation, and the indices of the transactions involved.
 pub(super) type Violation = (String, Vec<u64>);
 
-/// Edges have no labels, which would be most of the memory: those of a cycle are worked out again.
+/// Edges are unlabeled because labels would dominate memory use. The labels of a cycle are recomputed once it is found.
 type Graph = Rows<(u32, ())>;
 
-/// `reader` had seen `first`, and read `key` from `second`.
-struct Demand {
+/// `first` must commit before `second`, because `reader` had observed `first` but read `key` from `second`.
+struct Constraint {
     first: u32,
     second: u32,
     reader: u32,
@@ -43,18 +46,19 @@ struct Demand {
 
 type Done = Result<(), Exhausted>;
 
-/// Vector clocks are worked out for so many sessions at a time, so that their memory does not grow with the sessions.
+/// Number of sessions whose vector clocks are computed in one pass. This keeps memory use independent of the number of
+/// sessions.
 const BLOCK: usize = 16;
 
-/// For so many steps of a cycle it is looked up how the reader came to see the writer.
-const PATHS_MAX: usize = 16;
+/// Maximum number of steps of a cycle for which the causal path from the writer to the reader is reported.
+const MAX_PATHS: usize = 16;
 
 impl Accesses {
     fn initial(&self) -> u32 {
         self.reads.count() as u32 - 1
     }
 
-    /// Sessions keep their order, and writers come before their readers.
+    /// Returns the session-order and write-read edges.
     fn causes(&self) -> impl Iterator<Item = (u32, (u32, ()))> + Clone {
         let sessions = (0..self.sessions.count() as u32)
             .flat_map(|session| self.sessions.row(session).windows(2));
@@ -81,7 +85,7 @@ impl Accesses {
         let order = in_order(&causes, |_, _, _| Ok(()), meter)?;
         let mut reasons = FxHashMap::default();
         if order.len() < nodes {
-            return Ok(Some(self.tell(
+            return Ok(Some(self.describe_cycle(
                 &cycle(&causes, meter)?,
                 &reasons,
                 &causes,
@@ -89,25 +93,32 @@ impl Accesses {
             )));
         }
         if level != CommitOrder::ReadCommitted
-            && let Some(demands) = self.unrepeated_read()
+            && let Some(constraints) = self.unrepeated_read()
         {
-            let cycle = demands
+            let cycle = constraints
                 .each_ref()
-                .map(|demand| (demand.first, demand.second));
-            reasons.extend(demands.map(|demand| (demand.first, demand)));
-            return Ok(Some(self.tell(&cycle, &reasons, &causes, names)));
+                .map(|constraint| (constraint.first, constraint.second));
+            reasons.extend(constraints.map(|constraint| (constraint.first, constraint)));
+            return Ok(Some(self.describe_cycle(&cycle, &reasons, &causes, names)));
         }
         let (mut edges, mut done, all) = (Vec::new(), 0, self.sessions.count() as u32);
         let graph = loop {
-            // Vector clocks take long, and those of a few sessions may show a cycle already.
+            // Vector clocks are expensive, and those of a few sessions may be enough to reveal a cycle.
             let end = match (4 * done).max(BLOCK as u32) {
                 some if level == CommitOrder::Causal && 3 * some < all => some,
                 _ => all,
             };
-            self.demands(level, done..end, &causes, &order, meter, |demand, meter| {
-                edges.push((demand.first, (demand.second, ())));
-                meter.room::<u32>(3)
-            })?;
+            self.constraints(
+                level,
+                done..end,
+                &causes,
+                &order,
+                meter,
+                |constraint, meter| {
+                    edges.push((constraint.first, (constraint.second, ())));
+                    meter.room::<u32>(3)
+                },
+            )?;
             done = end;
             let graph = Graph::of(nodes, self.causes().chain(edges.iter().copied()));
             if in_order(&graph, |_, _, _| Ok(()), meter)?.len() < nodes {
@@ -120,24 +131,25 @@ impl Accesses {
         drop(edges);
         let cycle = cycle(&graph, meter)?;
         let next: FxHashMap<u32, u32> = cycle.iter().copied().collect();
-        self.demands(level, 0..done, &causes, &order, meter, |demand, _| {
-            if next.get(&demand.first) == Some(&demand.second) {
-                reasons.entry(demand.first).or_insert(demand);
+        self.constraints(level, 0..done, &causes, &order, meter, |constraint, _| {
+            if next.get(&constraint.first) == Some(&constraint.second) {
+                reasons.entry(constraint.first).or_insert(constraint);
             }
             Ok(())
         })?;
-        Ok(Some(self.tell(&cycle, &reasons, &causes, names)))
+        Ok(Some(self.describe_cycle(&cycle, &reasons, &causes, names)))
     }
 
-    /// The shortest cycle where reads are atomic: a transaction read one register from two others.
-    fn unrepeated_read(&self) -> Option<[Demand; 2]> {
+    /// Finds a transaction that read one register from two different writers. With atomic reads, this is the shortest
+    /// possible cycle.
+    fn unrepeated_read(&self) -> Option<[Constraint; 2]> {
         let mut last = vec![(self.initial(), 0); self.keys];
         for reader in 0..self.initial() {
             for &(key, source) in self.reads.row(reader) {
                 let (by, other) = std::mem::replace(&mut last[key as usize], (reader, source));
                 if by == reader && other != source {
                     let pairs = [(other, source), (source, other)];
-                    return Some(pairs.map(|(first, second)| Demand {
+                    return Some(pairs.map(|(first, second)| Constraint {
                         first,
                         second,
                         reader,
@@ -149,44 +161,48 @@ impl Accesses {
         None
     }
 
-    fn demands(
+    fn constraints(
         &self,
         level: CommitOrder,
         sessions: Range<u32>,
         causes: &Graph,
         order: &[u32],
         meter: &mut Meter,
-        take: impl FnMut(Demand, &mut Meter) -> Done,
+        take: impl FnMut(Constraint, &mut Meter) -> Done,
     ) -> Done {
         match level {
-            CommitOrder::Causal => self.of_causes(sessions, causes, order, meter, take),
-            level => self.of_sources(level == CommitOrder::ReadAtomic, meter, take),
+            CommitOrder::Causal => self.causal_constraints(sessions, causes, order, meter, take),
+            level => self.reads_from_constraints(level == CommitOrder::ReadAtomic, meter, take),
         }
     }
 
-    /// A reader has seen those that it read from: from then on, or, if `atomic`, all along and its session too.
-    fn of_sources(
+    /// Emits the constraints for read committed and read atomic.
+    ///
+    /// A reader observes a writer from the first time it reads from it. If `atomic` is set, it observes that writer for
+    /// the whole transaction, as well as all earlier transactions of its own session.
+    fn reads_from_constraints(
         &self,
         atomic: bool,
         meter: &mut Meter,
-        mut take: impl FnMut(Demand, &mut Meter) -> Done,
+        mut take: impl FnMut(Constraint, &mut Meter) -> Done,
     ) -> Done {
         const NONE: u32 = u32::MAX;
-        // Of each register: its last writer with that one's session, and its place among those that the reader reads.
+        // For each register: its last writer and that writer's session, and its position among the current reader's
+        // reads.
         let mut written = vec![(NONE, NONE); self.keys];
-        let mut places = vec![NONE; self.keys];
+        let mut positions = vec![NONE; self.keys];
         let mut seen_by = vec![NONE; self.reads.count()];
-        // By place: writers that are seen, and not yet known to commit before another of these.
+        // For each position: the observed writers that are not yet known to commit before another observed writer.
         let mut seen: Vec<Vec<u32>> = Vec::new();
         for session in 0..self.sessions.count() as u32 {
             for &reader in self.sessions.row(session) {
                 let reads = self.reads.row(reader);
                 seen.resize_with(seen.len().max(reads.len()), Vec::new);
-                for (place, &(key, _)) in reads.iter().enumerate() {
-                    let (writer, of) = written[key as usize];
-                    places[key as usize] = place as u32;
-                    seen[place].clear();
-                    seen[place].extend((atomic && of == session).then_some(writer));
+                for (position, &(key, _)) in reads.iter().enumerate() {
+                    let (writer, writer_session) = written[key as usize];
+                    positions[key as usize] = position as u32;
+                    seen[position].clear();
+                    seen[position].extend((atomic && writer_session == session).then_some(writer));
                 }
                 let mut see = |source: u32, seen: &mut [Vec<u32>], meter: &mut Meter| {
                     if std::mem::replace(&mut seen_by[source as usize], reader) == reader {
@@ -194,18 +210,19 @@ impl Accesses {
                     }
                     let writes = self.writes.row(source);
                     let note = |key: &u32| {
-                        if let Some(seen) = seen.get_mut(places[*key as usize] as usize) {
+                        if let Some(seen) = seen.get_mut(positions[*key as usize] as usize) {
                             seen.push(source);
                         }
                     };
-                    // One transaction may have written all registers, and one may read all.
-                    match writes.len() <= 4 * reads.len() {
-                        true => writes.iter().for_each(note),
-                        false => reads
+                    // Iterate over the smaller set: a single transaction may write, or read, every register.
+                    if writes.len() <= 4 * reads.len() {
+                        writes.iter().for_each(note);
+                    } else {
+                        reads
                             .iter()
                             .map(|(key, _)| key)
                             .filter(|key| writes.binary_search(key).is_ok())
-                            .for_each(note),
+                            .for_each(note);
                     }
                     meter.work(1 + writes.len().min(reads.len()))
                 };
@@ -216,10 +233,10 @@ impl Accesses {
                 }
                 for &(key, second) in reads {
                     see(second, &mut seen, meter)?;
-                    let seen = &mut seen[places[key as usize] as usize];
+                    let seen = &mut seen[positions[key as usize] as usize];
                     for first in seen.drain(..).filter(|first| *first != second) {
                         take(
-                            Demand {
+                            Constraint {
                                 first,
                                 second,
                                 reader,
@@ -232,7 +249,7 @@ impl Accesses {
                 }
                 reads
                     .iter()
-                    .for_each(|(key, _)| places[*key as usize] = NONE);
+                    .for_each(|(key, _)| positions[*key as usize] = NONE);
                 self.writes
                     .row(reader)
                     .iter()
@@ -242,14 +259,16 @@ impl Accesses {
         Ok(())
     }
 
-    /// A reader has seen all that lead to it in `causes`, which `order` keeps. Tells of the writers in some sessions.
-    fn of_causes(
+    /// Emits the causal consistency constraints for the writers in `sessions`.
+    ///
+    /// A reader observes every transaction that reaches it in `causes`. `order` is a topological order of that graph.
+    fn causal_constraints(
         &self,
         sessions: Range<u32>,
         causes: &Graph,
         order: &[u32],
         meter: &mut Meter,
-        mut take: impl FnMut(Demand, &mut Meter) -> Done,
+        mut take: impl FnMut(Constraint, &mut Meter) -> Done,
     ) -> Done {
         let reads = order.iter().flat_map(|&txn| {
             self.reads
@@ -261,7 +280,7 @@ impl Accesses {
         reads.sort_each();
         let join =
             |a: [u32; BLOCK], b: [u32; BLOCK]| std::array::from_fn(|lane| a[lane].max(b[lane]));
-        // Before which transaction of each session of the block a node has seen all.
+        // Vector clocks: for each session of the block, a node has observed all transactions below this id.
         let mut clocks = vec![[0u32; BLOCK]; order.len()];
         let mut lanes = vec![u8::MAX; order.len()];
         for block in sessions.step_by(BLOCK) {
@@ -295,7 +314,7 @@ impl Accesses {
                 by_session.extend(writes.chunk_by(|a, b| a.1 == b.1));
                 for readers in reads.row(key).chunk_by(|a, b| a.0 == b.0) {
                     let second = readers[0].0;
-                    // What the source has seen commits before it anyway.
+                    // Everything that the source observed already commits before it.
                     let known = with_itself(clocks[second as usize], second);
                     let seen = readers
                         .iter()
@@ -303,7 +322,7 @@ impl Accesses {
                         .fold(known, join);
                     for writers in &by_session {
                         let lane = usize::from(writers[0].1);
-                        // Earlier writers of a session commit before its last.
+                        // Only the last writer of a session matters, since the earlier ones commit before it.
                         if seen[lane] > known[lane]
                             && let Some(&(_, _, first)) =
                                 writers[..writers.partition_point(|one| one.2 < seen[lane])].last()
@@ -313,7 +332,7 @@ impl Accesses {
                                 .rfind(|(_, one)| clocks[*one as usize][lane] > first)
                         {
                             take(
-                                Demand {
+                                Constraint {
                                     first,
                                     second,
                                     reader,
@@ -329,22 +348,25 @@ impl Accesses {
         Ok(())
     }
 
-    fn tell(
+    fn describe_cycle(
         &self,
         cycle: &[(u32, u32)],
-        reasons: &FxHashMap<u32, Demand>,
+        reasons: &FxHashMap<u32, Constraint>,
         causes: &Graph,
         names: &dyn Names,
     ) -> Violation {
         let name = |txn: u32| format!("T{}", names.index(txn));
-        let version = |txn: u32, key: u32| match txn == self.initial() {
-            true => format!("nil in {}", names.register(key)),
-            false => format!(
-                "{} in {} from {}",
-                names.value(txn, key),
-                names.register(key),
-                name(txn)
-            ),
+        let version = |txn: u32, key: u32| {
+            if txn == self.initial() {
+                format!("nil in {}", names.register(key))
+            } else {
+                format!(
+                    "{} in {} from {}",
+                    names.value(txn, key),
+                    names.register(key),
+                    name(txn)
+                )
+            }
         };
         let read = |writer: u32, reader: u32| {
             self.reads
@@ -352,23 +374,23 @@ impl Accesses {
                 .iter()
                 .find(|(_, source)| *source == writer)
         };
-        let (mut whys, mut named) = (Vec::new(), BTreeSet::new());
+        let (mut explanations, mut named) = (Vec::new(), BTreeSet::new());
         for &(first, second) in cycle.iter().filter(|(first, _)| *first != self.initial()) {
             named.insert(first);
-            let demand = reasons
+            let constraint = reasons
                 .get(&first)
                 .filter(|_| !causes.row(first).contains(&(second, ())));
-            whys.push(match (demand, read(first, second)) {
+            explanations.push(match (constraint, read(first, second)) {
                 (None, None) => format!(
-                    "process {} did {} before {}",
+                    "process {} executed {} before {}",
                     names.process(first),
                     name(first),
                     name(second)
                 ),
                 (None, Some(&(key, _))) => format!("{} read {}", name(second), version(first, key)),
-                (Some(&Demand { reader, key, .. }), _) => {
+                (Some(&Constraint { reader, key, .. }), _) => {
                     named.insert(reader);
-                    if whys.len() < PATHS_MAX {
+                    if explanations.len() < MAX_PATHS {
                         // Within a session, what lies between two transactions adds nothing.
                         let steps = shortest(causes, first, reader)
                             .into_iter()
@@ -379,9 +401,10 @@ impl Accesses {
                                 .flatten(),
                         );
                     }
-                    let so = match second == self.initial() {
-                        true => String::new(),
-                        false => format!(", so {} is before {}", name(first), name(second)),
+                    let so = if second == self.initial() {
+                        String::new()
+                    } else {
+                        format!(", so {} is before {}", name(first), name(second))
                     };
                     format!(
                         "{} read {} having seen {}, which wrote {} there{so}",
@@ -393,16 +416,19 @@ impl Accesses {
                 }
             });
         }
-        let whys: Vec<&str> = whys.iter().map(String::as_str).collect();
+        let explanations: Vec<&str> = explanations.iter().map(String::as_str).collect();
         let indices = named.into_iter().map(|txn| names.index(txn));
         (
-            format!("no commit order: {}", sentence(&whys, whys.len())),
+            format!(
+                "no commit order: {}",
+                sentence(&explanations, explanations.len())
+            ),
             indices.collect(),
         )
     }
 }
 
-/// The edges of a short cycle.
+/// Returns the edges of a short cycle.
 fn cycle(graph: &Graph, meter: &mut Meter) -> Result<Vec<(u32, u32)>, Exhausted> {
     let path = short_circle(graph, meter)?.unwrap_or_default();
     Ok(path

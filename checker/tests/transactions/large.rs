@@ -1,4 +1,4 @@
-//! Great histories: a million transactions in a release build, fewer in others.
+//! Very large histories: a million transactions in release builds, and fewer in debug builds.
 
 use super::anomalies;
 use checker::transactions::{Datatype, Isolation, Transactional};
@@ -53,7 +53,7 @@ fn append(key: usize, value: i64) -> (Mop, Seen) {
     (Mop::Append { key, value }, Seen::Done)
 }
 
-/// Transactions of one to four steps on lists of at most 32 elements; `overlap` processes at once.
+/// Generates transactions of one to four steps on lists of at most 32 elements, with `overlap` concurrent processes.
 fn serial(count: usize, overlap: usize) -> Recorder {
     let mut recorder = Recorder::default();
     let mut lists: BTreeMap<usize, Vec<i64>> = BTreeMap::new();
@@ -83,7 +83,7 @@ fn serial(count: usize, overlap: usize) -> Recorder {
     recorder
 }
 
-/// One after the other on registers, every fourth of which is only read.
+/// Generates serial transactions on registers. Every fourth register is never written.
 fn serial_on_registers(count: usize) -> Recorder {
     let mut recorder = Recorder::default();
     let mut registers: BTreeMap<usize, Value> = BTreeMap::new();
@@ -147,7 +147,7 @@ fn a_stale_read_at_the_end_of_a_long_history_of_registers_is_found() {
             }),
             _ => None,
         });
-    let (key, value) = first.expect("somebody wrote");
+    let (key, value) = first.expect("the history has a write");
     let (op, ok) = Recorder::op(&[(Mop::Read { key }, Seen::Value(value))]);
     recorder.event(10, Phase::Invoke, &op);
     recorder.event(10, ok, &op);
@@ -191,7 +191,7 @@ fn a_ring_of_all_transactions_is_one_component_with_a_witness() {
     assert_eq!(anomaly.left_out + anomaly.steps.len(), COUNT);
 }
 
-/// Pairs that skip each other's writes, all tied into one component.
+/// The transactions miss each other's writes, and together form a single strongly connected component.
 #[test]
 fn one_component_full_of_write_skew_gives_short_witnesses() {
     let mut recorder = Recorder::default();
@@ -213,7 +213,7 @@ fn one_component_full_of_write_skew_gives_short_witnesses() {
 }
 
 #[test]
-fn a_budget_that_runs_out_gives_unknown_and_says_how_far_it_came() {
+fn an_exhausted_budget_gives_unknown_with_a_reason() {
     let history = serial(20_000, 10).history;
     let checker = Transactional::new(Datatype::ListAppend, Isolation::StrictSerializable);
     let verdict = checker.check(

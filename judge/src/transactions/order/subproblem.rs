@@ -1,10 +1,10 @@
-//! Some transactions, and what an order of their moments has to satisfy.
+//! A subset of the transactions, with the constraints that an order of their time points must satisfy.
 
 use super::super::anomalies::Scope;
 use super::super::graph::{Kinds, PROCESS, REALTIME, WR, WW};
 use super::super::infer::Evidence;
 use super::super::intern::{KeyId, Transactions, TxnId};
-use super::law::{Held, Law};
+use super::constraints::{Constraints, Visibility};
 use super::search::Refutation;
 use super::versions::{INITIAL, Read, Versions};
 use crate::ProcessId;
@@ -12,7 +12,7 @@ use crate::meter::{Exhausted, Meter};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
-/// One moment comes before another.
+/// A constraint that one time point precedes another.
 #[derive(Clone, Debug)]
 pub(super) struct Edge {
     pub from: u32,
@@ -22,48 +22,48 @@ pub(super) struct Edge {
 
 #[derive(Clone, Debug)]
 pub(super) enum Why {
-    /// They are snapshot and commit of one transaction.
+    /// The edge leads from a transaction's snapshot to its commit.
     Own,
-    /// The history shows it.
-    Given(Kinds),
-    /// Else a read would be wrong, or two would have written an object at once: for `before` comes before
-    /// `after`, by edges of which there were `known` then.
-    Else {
+    /// The edge follows directly from the history.
+    Direct(Kinds),
+    /// The edge is derived: since `before` precedes `after` by the first `known` edges, its absence would make a read
+    /// invalid or two writers of an object concurrent.
+    Implied {
         kind: Kinds,
         before: u32,
         after: u32,
         known: u32,
     },
-    /// It is tried out.
-    Supposed(Kinds),
-    /// Its opposite was tried out.
+    /// The search assumes the edge.
+    Assumed(Kinds),
+    /// The search assumed the opposite edge and refuted it.
     Opposite(Kinds, Rc<Refutation>),
 }
 
-/// An object, by whom it was written and read. Transactions are given by their places among the members.
+/// The writers and readers of an object. Transactions are indices into [`Subproblem::members`].
 #[derive(Debug)]
 pub(super) struct Object {
     pub key: KeyId,
     pub writers: Vec<u32>,
-    /// In the order of what was read.
+    /// Sorted by source, then by reader.
     pub readings: Vec<Reading>,
 }
 
-/// One transaction read what another had written, or [nobody](Part::nobody).
+/// A read of a version written by `source`, which may be the [initial transaction](Subproblem::initial).
 #[derive(Debug)]
 pub(super) struct Reading {
     pub source: u32,
     pub reader: u32,
-    /// The writers that it is held against, if not all.
-    pub against: Option<Vec<u32>>,
+    /// The writers that this read must not miss, or `None` for all writers.
+    pub visible_writers: Option<Vec<u32>>,
 }
 
-pub(super) struct Part {
-    pub law: Law,
+pub(super) struct Subproblem {
+    pub constraints: Constraints,
     pub members: Vec<TxnId>,
     pub edges: Vec<Edge>,
     pub objects: Vec<Object>,
-    /// Where the order is open, members with smaller numbers go first.
+    /// Breaks ties in the order: members with smaller values go first.
     pub preference: Vec<u32>,
 }
 
@@ -77,44 +77,44 @@ impl Object {
     }
 }
 
-impl Part {
-    /// The members are distinct and ascending. What they read of others is not looked at.
-    pub fn of(
-        law: Law,
+impl Subproblem {
+    /// Builds the subproblem for `members`, which must be distinct and sorted. Reads from non-members are ignored.
+    pub fn new(
+        constraints: Constraints,
         members: Vec<TxnId>,
         data: &impl Evidence,
         versions: &Versions,
         meter: &mut Meter,
     ) -> Result<Self, Exhausted> {
-        let mut part = Self {
-            law,
+        let mut subproblem = Self {
+            constraints,
             preference: (0..=members.len() as u32).collect(),
             members,
             edges: Vec::new(),
             objects: Vec::new(),
         };
-        part.add_objects(versions, meter)?;
-        part.add_data(versions, meter)?;
-        part.add_time(data.transactions(), meter)?;
-        if !matches!(law.held, Held::All | Held::Seen) {
-            part.choose_held(data, versions, meter)?;
+        subproblem.add_objects(versions, meter)?;
+        subproblem.add_data(versions, meter)?;
+        subproblem.add_time(data.transactions(), meter)?;
+        if !matches!(constraints.visibility, Visibility::All | Visibility::Seen) {
+            subproblem.compute_visibility(data, versions, meter)?;
         }
-        Ok(part)
+        Ok(subproblem)
     }
 
-    /// Stands for whoever left the objects as they were at first.
-    pub fn nobody(&self) -> u32 {
+    /// Returns the index of the virtual transaction that wrote the initial state.
+    pub fn initial(&self) -> u32 {
         self.members.len() as u32
     }
 
-    /// Of all members, and of nobody.
-    pub fn moments(&self) -> usize {
-        self.law.moments.count(self.members.len() + 1)
+    /// Returns the number of time points, including those of the initial transaction.
+    pub fn points(&self) -> usize {
+        self.constraints.points.count(self.members.len() + 1)
     }
 
-    fn place(&self, id: TxnId) -> Option<u32> {
-        let place = self.members.binary_search(&id);
-        place.ok().map(|place| place as u32)
+    fn index(&self, id: TxnId) -> Option<u32> {
+        let index = self.members.binary_search(&id);
+        index.ok().map(|index| index as u32)
     }
 
     fn add_objects(&mut self, versions: &Versions, meter: &mut Meter) -> Result<(), Exhausted> {
@@ -127,8 +127,8 @@ impl Part {
             }
             for Read { key, version } in versions.reads(*id) {
                 let source = match versions.writer(*version) {
-                    None => self.nobody(),
-                    Some(writer) => match self.place(writer) {
+                    None => self.initial(),
+                    Some(writer) => match self.index(writer) {
                         Some(source) => source,
                         None => continue,
                     },
@@ -137,7 +137,7 @@ impl Part {
                 object.readings.push(Reading {
                     source,
                     reader: member,
-                    against: None,
+                    visible_writers: None,
                 });
             }
         }
@@ -151,12 +151,12 @@ impl Part {
     }
 
     fn add_data(&mut self, versions: &Versions, meter: &mut Meter) -> Result<(), Exhausted> {
-        let moments = self.law.moments;
+        let points = self.constraints.points;
         let mut edges = Vec::new();
         let mut edge = |from: u32, to: u32, why: Why| edges.push(Edge { from, to, why });
-        let nobody = self.nobody();
-        for member in 0..=nobody {
-            let (reading, writing) = (moments.reading(member), moments.writing(member));
+        let initial = self.initial();
+        for member in 0..=initial {
+            let (reading, writing) = (points.reading(member), points.writing(member));
             if reading != writing {
                 edge(reading, writing, Why::Own);
             }
@@ -164,27 +164,27 @@ impl Part {
         for object in &self.objects {
             meter.work(object.writers.len() + object.readings.len())?;
             for writer in &object.writers {
-                let succeeding = moments.succeeding(*writer);
-                edge(moments.writing(nobody), succeeding, Why::Given(WW));
+                let succeeding = points.succeeding(*writer);
+                edge(points.writing(initial), succeeding, Why::Direct(WW));
             }
-            for reading in object.readings.iter().filter(|one| one.source != nobody) {
+            for reading in object.readings.iter().filter(|one| one.source != initial) {
                 let (from, to) = (reading.source, reading.reader);
-                edge(moments.writing(from), moments.reading(to), Why::Given(WR));
+                edge(points.writing(from), points.reading(to), Why::Direct(WR));
             }
             let certain = versions.certain.get(object.key.at());
             let Some(certain) = certain.filter(|certain| !certain.is_empty()) else {
                 continue;
             };
-            let writer = |version: &u32| self.place(versions.writer(*version)?);
+            let writer = |version: &u32| self.index(versions.writer(*version)?);
             let certain: Vec<u32> = certain.iter().filter_map(writer).collect();
             for pair in certain.windows(2) {
-                let to = moments.succeeding(pair[1]);
-                edge(moments.writing(pair[0]), to, Why::Given(WW));
+                let to = points.succeeding(pair[1]);
+                edge(points.writing(pair[0]), to, Why::Direct(WW));
             }
             if let Some(last) = certain.last() {
                 for writer in object.writers.iter().filter(|one| !certain.contains(one)) {
-                    let to = moments.succeeding(*writer);
-                    edge(moments.writing(*last), to, Why::Given(WW));
+                    let to = points.succeeding(*writer);
+                    edge(points.writing(*last), to, Why::Direct(WW));
                 }
             }
         }
@@ -192,28 +192,29 @@ impl Part {
         Ok(())
     }
 
-    /// The orders of processes and of real time, without what follows from the rest.
+    /// Adds the transitive reduction of process order or real-time order.
     fn add_time(
         &mut self,
         transactions: &Transactions<'_>,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        let (by_process, by_time) = match (self.law.scope, transactions.has_time) {
+        let (by_process, by_time) = match (self.constraints.scope, transactions.has_time) {
             (Scope::Data, _) => (false, false),
             (Scope::Realtime, true) => (false, true),
             _ => (true, false),
         };
-        let moments = self.law.moments;
+        let points = self.constraints.points;
         let mut last: HashMap<ProcessId, u32> = HashMap::new();
-        // Those that ended, the latest last, and the latest invocation among all that ended so far.
+        // The completed members in completion order. `latest` below is the last invocation among those completed so
+        // far.
         let mut ended: Vec<(usize, u32)> = Vec::new();
         for (member, id) in (0..).zip(&self.members) {
             let operation = &transactions.get(*id).operation;
             if by_process && let Some(before) = last.insert(operation.invocation.process, member) {
                 self.edges.push(Edge {
-                    from: moments.writing(before),
-                    to: moments.reading(member),
-                    why: Why::Given(PROCESS),
+                    from: points.writing(before),
+                    to: points.reading(member),
+                    why: Why::Direct(PROCESS),
                 });
             }
             if by_time && let Some(at) = operation.succeeded_at() {
@@ -232,7 +233,7 @@ impl Part {
                 latest = latest.max(invoked_at(ended[done].1));
                 done += 1;
             }
-            // Whoever ended before `latest` comes before one that came before this one.
+            // A member that completed before `latest` already precedes this one transitively.
             for (_, before) in ended[..done]
                 .iter()
                 .rev()
@@ -240,32 +241,32 @@ impl Part {
             {
                 meter.work(1)?;
                 self.edges.push(Edge {
-                    from: moments.writing(*before),
-                    to: moments.reading(member),
-                    why: Why::Given(REALTIME),
+                    from: points.writing(*before),
+                    to: points.reading(member),
+                    why: Why::Direct(REALTIME),
                 });
             }
         }
         Ok(())
     }
 
-    /// For models that hold reads against some writers only.
-    fn choose_held(
+    /// Computes the visible writers of each read, for models in which only some writers are visible.
+    fn compute_visibility(
         &mut self,
         data: &impl Evidence,
         versions: &Versions,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        let held = self.law.held;
-        let causes = Causes::of(self);
+        let visibility = self.constraints.visibility;
+        let causes = Causes::new(self);
         let earlier = |reader: u32, key: KeyId, source: u32| {
-            // Whom it had read from before it last read this.
+            // Find the writers that the reader had read from before its last read of this version.
             let mut reads = Vec::new();
             data.reads(self.members[reader as usize], &mut reads);
-            let writer = |read: &Read| versions.writer(read.version).and_then(|id| self.place(id));
+            let writer = |read: &Read| versions.writer(read.version).and_then(|id| self.index(id));
             let is_this = |read: &Read| {
                 let is_source = match read.version {
-                    INITIAL => source == self.nobody(),
+                    INITIAL => source == self.initial(),
                     _ => writer(read) == Some(source),
                 };
                 read.key == key && is_source
@@ -277,7 +278,7 @@ impl Part {
                 .collect::<Vec<u32>>()
         };
         let wrote = |member: u32, key: KeyId| versions.writes(self.members[member as usize], key);
-        let rivals = |one: u32, other: u32| {
+        let conflicts = |one: u32, other: u32| {
             let mut written = versions.written(self.members[one as usize]);
             written.any(|(_, key)| wrote(other, key))
         };
@@ -286,41 +287,47 @@ impl Part {
             for reading in &object.readings {
                 let reader = reading.reader;
                 meter.work(1 + object.writers.len())?;
-                let sources = match held {
-                    Held::EarlierSources => earlier(reader, object.key, reading.source),
-                    Held::Causes => causes.all(reader),
+                let sources = match visibility {
+                    Visibility::EarlierSources => earlier(reader, object.key, reading.source),
+                    Visibility::Causes => causes.all(reader),
                     _ => causes.direct(reader).to_vec(),
                 };
-                let is_held = |writer: &u32| match held {
-                    Held::Rivals => wrote(reader, object.key),
-                    Held::SourcesAndRivals => sources.contains(writer) || rivals(reader, *writer),
+                let is_visible = |writer: &u32| match visibility {
+                    Visibility::Conflicts => wrote(reader, object.key),
+                    Visibility::SourcesAndConflicts => {
+                        sources.contains(writer) || conflicts(reader, *writer)
+                    }
                     _ => sources.contains(writer),
                 };
-                let against = object.writers.iter().copied().filter(is_held);
-                chosen.push(against.collect::<Vec<u32>>());
+                let visible_writers = object.writers.iter().copied().filter(is_visible);
+                chosen.push(visible_writers.collect::<Vec<u32>>());
             }
         }
         let readings = self
             .objects
             .iter_mut()
             .flat_map(|object| &mut object.readings);
-        for (reading, against) in readings.zip(chosen) {
-            reading.against = Some(against);
+        for (reading, visible_writers) in readings.zip(chosen) {
+            reading.visible_writers = Some(visible_writers);
         }
         Ok(())
     }
 }
 
-/// From whom each member read.
+/// The writers that each member read from.
 struct Causes {
     sources: Vec<Vec<u32>>,
 }
 
 impl Causes {
-    fn of(part: &Part) -> Self {
-        let mut sources = vec![Vec::new(); part.members.len()];
-        for reading in part.objects.iter().flat_map(|object| &object.readings) {
-            if reading.source != part.nobody() {
+    fn new(subproblem: &Subproblem) -> Self {
+        let mut sources = vec![Vec::new(); subproblem.members.len()];
+        for reading in subproblem
+            .objects
+            .iter()
+            .flat_map(|object| &object.readings)
+        {
+            if reading.source != subproblem.initial() {
                 sources[reading.reader as usize].push(reading.source);
             }
         }
@@ -331,7 +338,7 @@ impl Causes {
         &self.sources[reader as usize]
     }
 
-    /// By way of others, too.
+    /// Returns the writers that a member read from, directly or transitively.
     fn all(&self, reader: u32) -> Vec<u32> {
         let mut is_cause = vec![false; self.sources.len()];
         let mut todo = vec![reader];
