@@ -1,11 +1,11 @@
-//! Tells this build of the store from others: by its sources, the versions of what it is linked with, and how it is
-//! compiled. `shakedown` carries the store; a change of the harness alone does not make another store of it.
+//! Computes the build ID: a hash of strata's sources, dependency versions and compiler settings. `shakedown` embeds
+//! strata, and this ID stays the same when only the harness changes.
 
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-/// Variables of the build that change what the same sources do, or how fast.
+/// Build variables that affect the behaviour or speed of the same sources.
 const SETTINGS: [&str; 4] = [
     "TARGET",
     "OPT_LEVEL",
@@ -16,7 +16,7 @@ const SETTINGS: [&str; 4] = [
 fn main() -> io::Result<()> {
     let mut files = vec![PathBuf::from("Cargo.toml")];
     collect(Path::new("src"), &mut files)?;
-    // Absent where the crate is built outside its workspace.
+    // The lock file is absent if the crate is built outside its workspace.
     files.extend(Some(PathBuf::from("../Cargo.lock")).filter(|lock| lock.exists()));
     files.sort();
     let mut hash = Sha256::new();
@@ -30,7 +30,7 @@ fn main() -> io::Result<()> {
         println!("cargo::rerun-if-changed={}", file.display());
         add(&file.to_string_lossy(), &fs::read(file)?);
     }
-    // A new file in a folder changes the folder.
+    // Watch the directory too, to detect new files.
     println!("cargo::rerun-if-changed=src");
     for name in SETTINGS {
         add(name, env::var(name).unwrap_or_default().as_bytes());
@@ -44,12 +44,13 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
-        match path.is_dir() {
-            true => collect(&path, files)?,
-            false => files.push(path),
+        if path.is_dir() {
+            collect(&path, files)?
+        } else {
+            files.push(path)
         }
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! The command line of strata. Two programs have it: `strata`, and `shakedown strata`, so that whoever installs
-//! `shakedown` has a store to test.
+//! The strata command line. It is available both as `strata` and as `shakedown strata`, so that installing `shakedown`
+//! also provides a store to test.
 
 use benchmarks::{Bench, BenchError};
 use clap::{Parser, Subcommand};
@@ -22,15 +22,15 @@ pub struct Cli {
 pub enum Command {
     #[command(flatten)]
     Store(strata::cli::Command),
-    /// Measure on this machine, alone or side by side with other stores
+    /// Run benchmarks on this machine, alone or against other stores
     #[command(subcommand)]
     Bench(Bench),
-    /// Print the hash by which this build is told from others: of its sources and how they were compiled
+    /// Print the build ID: a hash of the sources and compiler settings
     #[command(hide = true)]
     Sources,
 }
 
-/// Performs a command and returns the exit code. `called_by`: the arguments that come before it.
+/// Runs a command and returns the exit code. `called_by` holds the arguments that precede the command.
 pub fn run(command: Command, called_by: &'static [&'static str]) -> u8 {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)

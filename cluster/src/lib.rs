@@ -1,5 +1,5 @@
-//! The program `strata`: the store ([`strata`]), its trial on simulated machines ([`sim`]) and its benchmarks ([`mod@bench`]) behind
-//! one command line ([`cli`]), and everything of them under one name.
+//! The `strata` program. It combines the store ([`strata`]), its simulation ([`sim`]) and its benchmarks
+//! ([`mod@bench`]) behind one command line ([`cli`]), and re-exports all three.
 
 pub mod cli;
 

@@ -4,8 +4,8 @@ use clap::Parser;
 use cluster::cli::{self, Cli};
 use std::process::ExitCode;
 
-/// Pages are many, are allocated by one thread and freed by another, and a restart allocates all of them at once on
-/// several threads: the system's allocator makes those wait for each other.
+/// Pages are numerous, are often freed by a different thread than allocated them, and are all allocated in parallel on
+/// a restart. The system allocator suffers from lock contention under this load.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -13,11 +13,12 @@ fn main() -> ExitCode {
     match Cli::try_parse() {
         Ok(cli) => ExitCode::from(cli::run(cli.command, &[])),
         Err(error) => {
-            // Printing can fail only when nobody reads.
+            // Printing can only fail if the output is closed.
             let _ = error.print();
-            match error.use_stderr() {
-                true => ExitCode::from(cli::USAGE),
-                false => ExitCode::SUCCESS,
+            if error.use_stderr() {
+                ExitCode::from(cli::USAGE)
+            } else {
+                ExitCode::SUCCESS
             }
         }
     }

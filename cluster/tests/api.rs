@@ -1,4 +1,4 @@
-//! The HTTP interface of one real server: requests and answers as text.
+//! Tests of the HTTP API against one real server.
 
 #[allow(dead_code, reason = "each test uses a part of it")]
 mod support;
@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use support::Server;
 
 #[test]
-fn transactions_scans_and_additions_are_served_and_what_is_wrong_is_named() {
+fn transactions_scans_and_additions_are_served_and_errors_name_the_field() {
     let server = Server::alone(None, &[]);
-    let index = |answer: &Value| answer["index"].as_u64().unwrap();
+    let index = |response: &Value| response["index"].as_u64().unwrap();
 
-    let (status, answer) = server.kv(json!({"op": "add", "key": "n", "amount": 5}));
-    assert_eq!((status, &answer["value"]), (200, &json!("5")));
+    let (status, response) = server.kv(json!({"op": "add", "key": "n", "amount": 5}));
+    assert_eq!((status, &response["value"]), (200, &json!("5")));
     let txn = json!({
         "if": [{"key": "n", "at_least": 5}, {"key": "a", "is": null}],
         "steps": [
@@ -40,7 +40,7 @@ fn transactions_scans_and_additions_are_served_and_what_is_wrong_is_named() {
             &json!("n")
         )
     );
-    // What only reads is not in the log.
+    // Read-only requests add no log entries.
     assert!(index(&scanned) <= index(&first) + 1);
     let read =
         json!({"op": "txn", "steps": [{"op": "get", "key": "a"}, {"op": "get", "key": "n"}]});
@@ -48,14 +48,14 @@ fn transactions_scans_and_additions_are_served_and_what_is_wrong_is_named() {
     assert_eq!(read["steps"], json!(["1", "0"]));
     assert_eq!(index(&read), index(&scanned));
 
-    // A repeated transaction is answered with what it gave.
+    // A repeated transaction returns its original result.
     let once = json!({
         "session": {"client": 1, "sequence": 1},
         "steps": [{"op": "add", "key": "n", "amount": 1}],
     })
     .to_string();
-    let answers = [(); 2].map(|()| server.post("/v1/txn", &once));
-    assert_eq!(answers[0], answers[1]);
+    let responses = [(); 2].map(|()| server.post("/v1/txn", &once));
+    assert_eq!(responses[0], responses[1]);
 
     for (body, expected, named) in [
         (json!({"op": "get"}), 400, "missing field `key`"),
@@ -94,7 +94,7 @@ fn transactions_scans_and_additions_are_served_and_what_is_wrong_is_named() {
         (
             json!({"op": "add", "key": "ready", "amount": 1}),
             409,
-            "no decimal number",
+            "not a 64-bit decimal integer",
         ),
     ] {
         let (status, error) = server.kv(body);

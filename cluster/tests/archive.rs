@@ -1,4 +1,4 @@
-//! Real servers that are lost as a whole and come back from their archive, also where the operator errs.
+//! Tests in which a whole cluster of real servers is lost and restored from its archive, including operator mistakes.
 
 mod hdfs;
 mod servers;
@@ -18,15 +18,15 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// All that it says, if it ends with this code.
+/// Runs a command, asserts its exit code, and returns its standard output and error.
 fn run(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{command:?}: {said}");
-    said
+    let message = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {message}");
+    message
 }
 
-/// Machines, which are lost with this value.
+/// A set of machines. Dropping it loses all of them.
 struct Site {
     running: BTreeMap<u64, Server>,
     url: String,
@@ -44,7 +44,7 @@ impl Site {
         }
     }
 
-    /// New machines, after a cluster of three was lost that had archived the key `old`.
+    /// Returns new machines after losing a three-server cluster that had archived the key `old`.
     fn after_loss(url: &str) -> Self {
         let mut lost = Self::new(url, 3);
         lost.start(&[1, 2], &[]);
@@ -82,37 +82,37 @@ impl Site {
         }
     }
 
-    /// The one with the lowest number.
+    /// Returns the running server with the lowest ID.
     fn any(&self) -> &Server {
         self.running.values().next().unwrap()
     }
 
     fn put(&self, key: &str) -> u64 {
-        let answer = self.any().insist(
+        let response = self.any().request_until_ok(
             "POST /v1/kv",
             json!({"op": "put", "key": key, "value": "kept"}),
         );
-        answer["index"].as_u64().unwrap()
+        response["index"].as_u64().unwrap()
     }
 
     fn put_durably(&self, key: &str) -> u64 {
         let index = self.put(key);
         self.any()
-            .insist("POST /admin/durable", json!({"index": index}));
+            .request_until_ok("POST /admin/durable", json!({"index": index}));
         index
     }
 
-    fn ask_leader(&self, head: &str, body: Value) {
+    fn request_leader(&self, head: &str, body: Value) {
         until(&body.to_string(), || {
             self.running
                 .values()
-                .find_map(|server| server.ask(head, &body.to_string()))
+                .find_map(|server| server.request(head, &body.to_string()))
         });
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Way {
+enum Method {
     One,
     Late,
     Replaced,
@@ -120,16 +120,22 @@ enum Way {
     Five,
 }
 
-const WAYS: [Way; 5] = [Way::One, Way::Late, Way::Replaced, Way::Three, Way::Five];
+const METHODS: [Method; 5] = [
+    Method::One,
+    Method::Late,
+    Method::Replaced,
+    Method::Three,
+    Method::Five,
+];
 
-/// Server 3 leads in the end; where one comes without data, it is that one.
-fn come_back(url: &str, way: Way) -> Site {
-    let (servers, restored): (_, &[u64]) = match way {
-        Way::One => ("1", &[1]),
-        Way::Late => ("1,2,3", &[1, 2]),
-        Way::Replaced => ("1,2,4", &[1, 2, 4]),
-        Way::Three => ("1,2,3", &[1, 2, 3]),
-        Way::Five => ("1,2,3,4,5", &[1, 2, 3, 4, 5]),
+/// Restores the cluster in the given way. Server 3 ends up as the leader, and it always joins empty if any server does.
+fn restore_cluster(url: &str, method: Method) -> Site {
+    let (servers, restored): (_, &[u64]) = match method {
+        Method::One => ("1", &[1]),
+        Method::Late => ("1,2,3", &[1, 2]),
+        Method::Replaced => ("1,2,4", &[1, 2, 4]),
+        Method::Three => ("1,2,3", &[1, 2, 3]),
+        Method::Five => ("1,2,3,4,5", &[1, 2, 3, 4, 5]),
     };
     let mut site = Site::new(url, 5);
     for &id in restored {
@@ -137,34 +143,34 @@ fn come_back(url: &str, way: Way) -> Site {
     }
     site.start(restored, &[]);
     site.put_durably("back");
-    let (empty, changes): (&[u64], _) = match way {
-        Way::One => (
+    let (empty, changes): (&[u64], _) = match method {
+        Method::One => (
             &[2, 3],
             vec![json!({"add": {"id": 2}}), json!({"add": {"id": 3}})],
         ),
-        Way::Late => (&[3], vec![]),
-        Way::Replaced => (&[3], vec![json!({"replace": {"remove": 4, "add": 3}})]),
-        Way::Three | Way::Five => (&[], vec![]),
+        Method::Late => (&[3], vec![]),
+        Method::Replaced => (&[3], vec![json!({"replace": {"remove": 4, "add": 3}})]),
+        Method::Three | Method::Five => (&[], vec![]),
     };
     site.start(empty, &["--join"]);
     for change in changes {
-        site.ask_leader("POST /admin/members", change);
+        site.request_leader("POST /admin/members", change);
     }
-    site.ask_leader("POST /admin/transfer", json!({"to": 3}));
+    site.request_leader("POST /admin/transfer", json!({"to": 3}));
     site
 }
 
-/// `mishap` comes in the middle, while servers archive.
-fn lose_again_and_again(url: &str, rounds: usize, mut mishap: impl FnMut()) {
+/// Repeatedly loses and restores a cluster. `inject_fault` runs in the middle round, while the servers are archiving.
+fn lose_repeatedly(url: &str, rounds: usize, mut inject_fault: impl FnMut()) {
     let seed = std::env::var("STRATA_LOSS_SEED").map_or(1, |seed| seed.parse().unwrap());
     println!("STRATA_LOSS_SEED={seed} repeats it");
     let mut rng = Pcg64Mcg::seed_from_u64(seed);
-    let mut ways: Vec<Way> = WAYS.into_iter().cycle().take(rounds).collect();
-    ways.shuffle(&mut rng);
+    let mut methods: Vec<Method> = METHODS.into_iter().cycle().take(rounds).collect();
+    methods.shuffle(&mut rng);
     let mut site = Site::new(url, 3);
     site.start(&[1, 2, 3], &[]);
     let mut written = BTreeMap::new();
-    for (round, way) in ways.into_iter().enumerate() {
+    for (round, method) in methods.into_iter().enumerate() {
         let (waited_for, mut archived) = (rng.next_u64() % 20, 0);
         for number in 0..=waited_for + rng.next_u64() % 20 {
             let key = format!("{round}-{number}");
@@ -173,19 +179,20 @@ fn lose_again_and_again(url: &str, rounds: usize, mut mishap: impl FnMut()) {
                 continue;
             }
             if round == rounds / 2 {
-                mishap();
+                inject_fault();
             }
             archived = site.put_durably(&key);
             written.insert(archived, key);
         }
-        let said = site
+        let message = site
             .running
             .values()
             .filter_map(|server| server.status()["archive"]["index"].as_u64());
-        let archived = said.fold(archived, u64::max);
+        let archived = message.fold(archived, u64::max);
         drop(site);
-        site = come_back(url, way);
-        let found = site.running[&3].insist("POST /v1/scan", json!({"from": "", "limit": 1_000}));
+        site = restore_cluster(url, method);
+        let found =
+            site.running[&3].request_until_ok("POST /v1/scan", json!({"from": "", "limit": 1_000}));
         let acknowledged = written.len();
         written.retain(|index, key| {
             let is_back = found["entries"]
@@ -195,12 +202,12 @@ fn lose_again_and_again(url: &str, rounds: usize, mut mishap: impl FnMut()) {
                 .any(|entry| entry["key"] == **key);
             assert!(
                 is_back || *index > archived,
-                "round {round}, {way:?}: {key} is lost"
+                "round {round}, {method:?}: {key} is lost"
             );
             is_back
         });
         println!(
-            "round {round}, {way:?}: {} of {acknowledged} are back",
+            "round {round}, {method:?}: {} of {acknowledged} are back",
             written.len()
         );
     }
@@ -208,7 +215,7 @@ fn lose_again_and_again(url: &str, rounds: usize, mut mishap: impl FnMut()) {
     run(0, &mut strata(&["archive", "verify", url]));
 }
 
-fn folder() -> (tempfile::TempDir, String) {
+fn temp_archive() -> (tempfile::TempDir, String) {
     let dir = tempfile::tempdir().unwrap();
     let url = dir.path().join("archive").display().to_string();
     (dir, url)
@@ -216,8 +223,8 @@ fn folder() -> (tempfile::TempDir, String) {
 
 #[test]
 fn a_cluster_is_lost_and_comes_back_ten_times() {
-    let (_dir, url) = folder();
-    lose_again_and_again(&url, 10, || ());
+    let (_dir, url) = temp_archive();
+    lose_repeatedly(&url, 10, || ());
 }
 
 fn lose_with_hdfs(rounds: usize) {
@@ -225,7 +232,7 @@ fn lose_with_hdfs(rounds: usize) {
         return;
     };
     let url = hdfs.url.clone();
-    lose_again_and_again(&url, rounds, || {
+    lose_repeatedly(&url, rounds, || {
         hdfs.order("stop a data node");
         hdfs.order("fail over");
     });
@@ -239,7 +246,7 @@ fn lose_with_hdfs(rounds: usize) {
         .open(false)
         .unwrap();
     assert_eq!(objects.folders("kept").unwrap(), [""; 0]);
-    // More than the least block, in the place of another object.
+    // Overwrite an object with one that is larger than the minimum block size.
     for byte in [1, 2] {
         objects.put("large", vec![byte; 3_000_000].into()).unwrap();
     }
@@ -259,8 +266,8 @@ fn it_comes_back_ten_times_from_hdfs_that_loses_a_data_node_and_fails_over() {
 }
 
 #[test]
-fn a_folder_that_is_restored_late_is_refused_by_restore_and_by_servers() {
-    let (_dir, url) = folder();
+fn a_directory_restored_late_is_rejected_by_restore_and_by_servers() {
+    let (_dir, url) = temp_archive();
     let mut site = Site::after_loss(&url);
     site.restore(0, 1, &[]);
     site.restore(0, 2, &[]);
@@ -269,18 +276,19 @@ fn a_folder_that_is_restored_late_is_refused_by_restore_and_by_servers() {
     let cluster = site.any().cluster();
     for (code, which) in [(1, "newest"), (0, &cluster)] {
         assert!(!site.data(3).exists());
-        let said = site.restore(code, 3, &["--cluster", which]);
+        let message = site.restore(code, 3, &["--cluster", which]);
         assert!(
-            said.contains(&format!("cluster {cluster} is running")) && said.contains("--join"),
-            "{said}"
+            message.contains(&format!("cluster {cluster} is running"))
+                && message.contains("--join"),
+            "{message}"
         );
     }
     site.put("newer");
     site.running.clear();
     site.start(&[3, 1, 2], &[]);
-    site.running[&3].says(&format!("(restored, cluster {cluster})"));
+    site.running[&3].await_log(&format!("(restored, cluster {cluster})"));
     for id in [1, 2] {
-        site.running[&id].says("refused n3: its folder is of lineage");
+        site.running[&id].await_log("refused n3: its data directory has lineage");
         assert!(site.running[&id].get("newer").is_some());
     }
     assert_eq!(site.running[&3].status()["leader"], Value::Null);
@@ -289,7 +297,7 @@ fn a_folder_that_is_restored_late_is_refused_by_restore_and_by_servers() {
 #[test]
 fn servers_that_began_empty_or_were_restored_for_other_members_refuse_a_restored_one() {
     for is_empty in [true, false] {
-        let (_dir, url) = folder();
+        let (_dir, url) = temp_archive();
         let mut site = Site::after_loss(&url);
         site.restore(0, 1, &[]);
         for id in [2, 3].into_iter().filter(|_| !is_empty) {
@@ -299,8 +307,8 @@ fn servers_that_began_empty_or_were_restored_for_other_members_refuse_a_restored
         site.put("new");
         site.start(&[1], &[]);
         for id in [2, 3] {
-            site.running[&id].says("refused n1: its folder is of lineage");
-            site.any().says(&format!("refused n{id}"));
+            site.running[&id].await_log("refused n1: its data directory has lineage");
+            site.any().await_log(&format!("refused n{id}"));
             assert!(site.running[&id].get("new").is_some());
         }
         assert_eq!(site.any().status()["keys"], 1);
@@ -309,7 +317,7 @@ fn servers_that_began_empty_or_were_restored_for_other_members_refuse_a_restored
 
 #[test]
 fn an_archive_that_fails_is_in_the_log_and_nothing_is_durable_meanwhile() {
-    let (_dir, url) = folder();
+    let (_dir, url) = temp_archive();
     let mut site = Site::new(&url, 1);
     site.start(&[1], &[]);
     site.put_durably("first");
@@ -319,19 +327,21 @@ fn an_archive_that_fails_is_in_the_log_and_nothing_is_durable_meanwhile() {
     fs::rename(&there, &away).unwrap();
     fs::write(&there, "no folder").unwrap();
     site.start(&[1], &[]);
-    let asked = json!({"index": site.put("second"), "timeout_ms": 300});
-    site.any().says("the archive is failing");
+    let durable_request = json!({"index": site.put("second"), "timeout_ms": 300});
+    site.any().await_log("the archive is failing");
     assert_eq!(
-        site.any().ask("POST /admin/durable", &asked.to_string()),
+        site.any()
+            .request("POST /admin/durable", &durable_request.to_string()),
         None
     );
     fs::remove_file(&there).unwrap();
-    site.any().says("the archive works again");
-    site.any().insist("POST /admin/durable", asked);
+    site.any().await_log("the archive is working again");
+    site.any()
+        .request_until_ok("POST /admin/durable", durable_request);
 }
 
 #[test]
-fn hdfs_that_does_not_answer_is_not_reached_and_a_missing_user_is_told() {
+fn an_unreachable_hdfs_and_a_missing_user_are_reported() {
     let url = format!("webhdfs://{}/strata", free_address());
     assert!(run(2, &mut strata(&["archive", "verify", &url])).contains("not reached"));
     let (site, client) = (Site::new(&url, 1), free_address());
@@ -339,22 +349,24 @@ fn hdfs_that_does_not_answer_is_not_reached_and_a_missing_user_is_told() {
     serve
         .args(["--archive", &url])
         .env_remove("HADOOP_USER_NAME");
-    Server::spawn(&mut serve, &site.data(1), client).says("HADOOP_USER_NAME is not set");
+    Server::spawn(&mut serve, &site.data(1), client).await_log("HADOOP_USER_NAME is not set");
 }
 
 #[test]
 fn a_snapshot_that_was_waited_for_comes_back() {
-    let (_dir, url) = folder();
+    let (_dir, url) = temp_archive();
     let flags = ["--shards", "2", "--snapshot-every", "1h"];
     let mut site = Site::new(&url, 1);
     site.start(&[1], &flags);
     site.any()
-        .insist("POST /admin/durable", json!({"snapshot": 1}));
+        .request_until_ok("POST /admin/durable", json!({"snapshot": 1}));
     site.put("0");
     site.put("z");
-    let taken = until("a snapshot", || site.any().ask("POST /admin/snapshot", ""));
+    let taken = until("a snapshot", || {
+        site.any().request("POST /admin/snapshot", "")
+    });
     site.any()
-        .insist("POST /admin/durable", serde_json::from_str(&taken).unwrap());
+        .request_until_ok("POST /admin/durable", serde_json::from_str(&taken).unwrap());
     site = Site::new(&url, 1);
     assert!(
         site.restore(0, 1, &["--at", "2999-01-01 00:00:00"])
@@ -378,7 +390,7 @@ fn the_commands_of_the_manual_work_as_they_stand() {
     let [look, restore, serve, check, join, verify, name, wait] = blocks[..] else {
         panic!("each block of the page is to be run here: {blocks:?}");
     };
-    let (_dir, url) = folder();
+    let (_dir, url) = temp_archive();
     let site = Site::after_loss(&url);
     let [clients, peers] = [(); 2].map(|()| [(); 5].map(|()| free_address()));
     let programs = Path::new(env!("CARGO_BIN_EXE_strata")).parent().unwrap();
@@ -402,7 +414,7 @@ fn the_commands_of_the_manual_work_as_they_stand() {
             ]);
         shell
     };
-    // Each machine has its own number and addresses in the place of the example's.
+    // Replace the example's ID and addresses with each machine's own.
     let start = |id: usize, block: &str| {
         let mut words: Vec<String> = block.split(' ').map(str::to_owned).collect();
         for (flag, own) in [
@@ -420,11 +432,11 @@ fn the_commands_of_the_manual_work_as_they_stand() {
         )
     };
     assert!(run(0, &mut on(1, look)).starts_with("cluster "));
-    let said = [1, 2].map(|id| run(0, &mut on(id, restore)));
-    assert_eq!(said[0].lines().next(), said[1].lines().next());
+    let message = [1, 2].map(|id| run(0, &mut on(id, restore)));
+    assert_eq!(message[0].lines().next(), message[1].lines().next());
     let servers = [start(1, serve), start(2, serve)];
     assert!(servers.iter().all(|server| server.get("old").is_some()));
-    until("one leads and archives", || {
+    until("a leader is archiving", || {
         let mut statuses = (1..=2).map(|id| run(0, &mut on(id, check)));
         statuses.find(|status| {
             status.contains(r#""role":"leader""#) && status.contains(r#""state":"archiving""#)

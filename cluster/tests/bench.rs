@@ -1,4 +1,5 @@
-//! Every benchmark runs through on a small state, alone and against the peers that are installed, and leaves nothing.
+//! Runs every benchmark on a small state, alone and against the other stores that are installed, and checks that no
+//! files remain.
 
 #[path = "../../harness/tests/tools/mod.rs"]
 mod tools;
@@ -6,7 +7,7 @@ mod tools;
 use std::path::Path;
 use std::process::Command;
 
-/// Runs `strata bench` in a folder of its own and returns its document.
+/// Runs `strata bench` in a temporary directory and returns its JSON output.
 fn bench(args: &[&str]) -> Result<serde_json::Value, String> {
     let dir = tempfile::tempdir().unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_strata"))
@@ -79,7 +80,7 @@ fn a_checkpoint_is_measured_between_two_undisturbed_spans() {
     assert!(median(&document, "strata-cow puts/s without") > 0.0);
     let run = &document["runs"][0];
     assert!(run["during s"].as_f64().unwrap() > 0.0, "{run}");
-    // An increment: what the load changed, and that is a part of the state.
+    // The checkpoint is incremental, so it holds only the part of the state that the load changed.
     assert!(run["MiB written"].as_u64().unwrap() <= 3, "{run}");
 
     let shards = ["--shards", "3", "--capture", "default"];
@@ -105,13 +106,13 @@ fn a_restart_ends_with_a_read_of_the_last_key() {
     };
     let document = bench(&[&args[..], peer].concat()).unwrap();
     assert!(median(&document, "strata-checkpoint+log s") > 0.0);
-    // What the last of the 64 writers wrote is replayed once it is known to be committed, after that.
+    // The last write of each of the 64 writers may only be replayed later, once it is known to be committed.
     let replayed = document["runs"][1]["replayed"].as_u64().unwrap();
     assert!(replayed >= 4_096 - 64, "{replayed}");
 }
 
 #[test]
-fn a_killed_leader_is_replaced_and_the_time_is_told() {
+fn a_killed_leader_is_replaced_and_the_time_is_reported() {
     let peer: &[&str] = if tools::has(&["etcd"]) {
         &["--against", "etcd"]
     } else {
@@ -139,8 +140,10 @@ fn a_benchmark_that_is_killed_leaves_nothing() {
         }
     };
     let scratch = dir.path().join(format!("strata-bench-{}", bench.id()));
-    wait_until("no server has a folder", &|| entries(&scratch) > 0);
+    wait_until("no server created a directory", &|| entries(&scratch) > 0);
     bench.kill().unwrap();
     bench.wait().unwrap();
-    wait_until("its folder is still there", &|| entries(dir.path()) == 0);
+    wait_until("the directory was not removed", &|| {
+        entries(dir.path()) == 0
+    });
 }

@@ -1,5 +1,5 @@
-//! Real servers on folders that are in use, another server's or another cluster's: what each says, and that nothing is
-//! lost.
+//! Starts real servers on data directories that are in use or belong to another server or cluster. Checks the error
+//! messages, and that no data is lost.
 
 mod servers;
 
@@ -8,44 +8,50 @@ use std::process::Output;
 use std::time::{Duration, Instant};
 
 #[track_caller]
-fn is_refused(output: &Output, expected: &[&str]) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{said}");
+fn assert_rejected(output: &Output, expected: &[&str]) {
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{message}");
     for text in expected {
-        assert!(said.contains(text), "{said}");
+        assert!(message.contains(text), "{message}");
     }
 }
 
 #[test]
-fn a_folder_in_use_is_refused_with_the_process_that_holds_it_until_that_is_gone() {
+fn a_directory_in_use_is_rejected_until_its_holder_exits() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
-    let folder = data.to_str().unwrap();
+    let directory = data.to_str().unwrap();
     let peers = [free_address()];
     let first = Server::start(1, &data, &peers);
     first.put("a");
 
     let holder = format!("in use by process {}", first.child.id());
     let second = serve(1, &data, free_address(), &[free_address()]);
-    is_refused(&{ second }.output().unwrap(), &[folder, &holder]);
+    assert_rejected(&{ second }.output().unwrap(), &[directory, &holder]);
     let out = dir.path().join("out");
     for tool in [
-        &["inspect", "--data", folder][..],
-        &["verify", "--data", folder],
-        &["restore", "--data", folder, "--out", out.to_str().unwrap()],
+        &["inspect", "--data", directory][..],
+        &["verify", "--data", directory],
+        &[
+            "restore",
+            "--data",
+            directory,
+            "--out",
+            out.to_str().unwrap(),
+        ],
     ] {
-        is_refused(&strata(tool).output().unwrap(), &[folder, &holder]);
+        assert_rejected(&strata(tool).output().unwrap(), &[directory, &holder]);
     }
     assert!(!out.exists());
 
-    // Killed: the folder is free at once.
+    // Killing the server releases the directory immediately.
     drop(first);
     let next = Server::start(1, &data, &peers);
     assert!(next.get("a").is_some());
 }
 
 #[test]
-fn a_folder_of_another_server_is_refused_by_name() {
+fn a_directory_of_another_server_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
     let peers = [free_address()];
@@ -53,7 +59,7 @@ fn a_folder_of_another_server_is_refused_by_name() {
     let peers = [free_address(), free_address()];
     let other = serve(2, &data, free_address(), &peers).output().unwrap();
     let expected = "belongs to server 1, and this is server 2";
-    is_refused(&other, &[data.to_str().unwrap(), expected]);
+    assert_rejected(&other, &[data.to_str().unwrap(), expected]);
 }
 
 #[test]
@@ -64,10 +70,10 @@ fn servers_of_different_clusters_refuse_each_other_by_name() {
         let data = dir.path().join(format!("{cluster}{id}"));
         Server::start(id, &data, &peers)
     };
-    // Two clusters of three, one after the other; in each only two ever ran.
+    // Create two three-server clusters in turn. Only two servers of each ever run.
     let name = |cluster: &str| {
         let servers = [start(cluster, 1), start(cluster, 2)];
-        // The second one makes certain that the members, which came first, are known to be committed.
+        // The second write ensures that the initial membership is known to be committed.
         servers[0].put(cluster);
         servers[0].put(cluster);
         let names = servers.each_ref().map(Server::cluster);
@@ -78,10 +84,10 @@ fn servers_of_different_clusters_refuse_each_other_by_name() {
     assert_ne!(a, b);
     {
         let (one, two) = (start("a", 1), start("b", 2));
-        one.says(&format!(
+        one.await_log(&format!(
             "refused n2: it belongs to cluster {b}, this server to cluster {a}"
         ));
-        two.says(&format!(
+        two.await_log(&format!(
             "refused n1: it belongs to cluster {a}, this server to cluster {b}"
         ));
     }
@@ -104,8 +110,8 @@ fn a_server_that_was_stopped_can_be_restored_with_its_last_write() {
     let mut restore = strata(&["restore"]);
     restore.arg("--data").arg(&data).arg("--out").arg(&out);
     let restored = restore.output().unwrap();
-    let said = String::from_utf8_lossy(&restored.stderr);
-    assert!(restored.status.success(), "{said}");
+    let message = String::from_utf8_lossy(&restored.stderr);
+    assert!(restored.status.success(), "{message}");
     let again = Server::start(1, &out, &peers);
     for key in ["first", "last"] {
         assert_eq!(again.get(key).as_deref(), Some("kept"), "{key}");
@@ -124,13 +130,16 @@ fn half_a_checkpoint_is_removed_once_the_server_serves() {
     assert!(back.get("a").is_some());
     let end = Instant::now() + Duration::from_secs(30);
     while half.exists() {
-        assert!(Instant::now() < end, "it is still there");
+        assert!(
+            Instant::now() < end,
+            "the partial checkpoint was not removed"
+        );
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
 #[test]
-fn a_log_that_is_synced_by_interval_knows_that_its_idle_end_was() {
+fn a_log_synced_by_interval_records_its_idle_end_as_durable() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
     let server = Server::start_with(1, &data, &[free_address()], &["--sync", "interval=200ms"]);

@@ -1,4 +1,5 @@
-//! Folders written by released programs open whole. How they were written: `folders/README.md`.
+//! Checks that data directories written by released versions still open. `folders/README.md` describes how they were
+//! created.
 
 mod servers;
 
@@ -16,13 +17,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// One test at a time: a server that is being started holds this process's locks until it is a program of its own.
-fn alone() -> MutexGuard<'static, ()> {
+/// Serializes the tests, because a child process holds this process's file locks between fork and exec.
+fn serialize_tests() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// A copy of a folder that may be written to.
+/// Makes a writable copy of a stored data directory.
 fn copy(name: &str, into: &Path) -> PathBuf {
     fn copy_all(from: &Path, to: &Path) {
         fs::create_dir_all(to).unwrap();
@@ -46,8 +47,8 @@ fn copy(name: &str, into: &Path) -> PathBuf {
     to
 }
 
-fn open(folder: &Path, server: u64) -> Recovered {
-    let disk = Arc::new(RealDisk::open_exclusive(folder).unwrap());
+fn open(directory: &Path, server: u64) -> Recovered {
+    let disk = Arc::new(RealDisk::open_exclusive(directory).unwrap());
     let segments = Segments {
         archive: true,
         ..Segments::of(1 << 20)
@@ -62,20 +63,20 @@ fn open(folder: &Path, server: u64) -> Recovered {
 
 #[test]
 fn increments_archive_and_log_give_the_state_that_was_acknowledged() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     for name in ["alone1", "second/alone1"] {
-        opens_whole(name);
+        assert_opens(name);
     }
 }
 
-fn opens_whole(name: &str) {
+fn assert_opens(name: &str) {
     let dir = tempfile::tempdir().unwrap();
-    let folder = copy(name, dir.path());
-    for finding in offline::verify(&offline::open(&folder).unwrap(), 1).unwrap() {
+    let directory = copy(name, dir.path());
+    for finding in offline::verify(&offline::open(&directory).unwrap(), 1).unwrap() {
         assert!(finding.state.is_ok(), "{finding:?}");
     }
     for start in 1..=2 {
-        let recovered = open(&folder, 1);
+        let recovered = open(&directory, 1);
         assert_eq!(recovered.checkpoints.manifest().chain().len(), 3);
         let mut machine = recovered.loaded.machine;
         assert_eq!(
@@ -109,26 +110,26 @@ fn opens_whole(name: &str) {
             (Some("1 ".into()), Some("42".into()))
         );
     }
-    let owner = owner::read(&offline::open(&folder).unwrap()).unwrap();
+    let owner = owner::read(&offline::open(&directory).unwrap()).unwrap();
     assert_eq!(owner, Some(ServerId(1)));
 
     // The archive reaches back to before the last checkpoints.
     let past = dir.path().join("past");
-    let restored = offline::restore_folder(&folder, &past, Point::Index(54), 1).unwrap();
+    let restored = offline::restore_folder(&directory, &past, Point::Index(54), 1).unwrap();
     assert_eq!((restored.checkpoint, restored.replayed), (53, 1));
     let machine = open(&past, 9).loaded.machine;
     assert!(machine.get("k11").is_some());
 }
 
 #[test]
-fn a_cluster_goes_on_from_its_old_folders_and_has_a_name() {
-    let _turn = alone();
+fn a_cluster_continues_from_old_directories_and_has_an_id() {
+    let _turn = serialize_tests();
     for release in ["", "second/"] {
-        goes_on(release);
+        assert_continues(release);
     }
 }
 
-fn goes_on(release: &str) {
+fn assert_continues(release: &str) {
     let dir = tempfile::tempdir().unwrap();
     let peers = [(); 3].map(|()| free_address());
     let folders = [1, 2, 3].map(|id| copy(&format!("{release}three{id}"), dir.path()));
@@ -147,8 +148,8 @@ fn goes_on(release: &str) {
 }
 
 #[test]
-fn shards_go_on_from_their_old_folder_and_from_their_old_archive() {
-    let _turn = alone();
+fn shards_continue_from_an_old_directory_and_an_old_archive() {
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let kept = copy("second/shards1", dir.path());
     let archive = copy("second/archive", dir.path());
@@ -159,19 +160,24 @@ fn shards_go_on_from_their_old_folder_and_from_their_old_archive() {
         .arg(&restored)
         .status();
     assert!(status.unwrap().success());
-    for (folder, list) in [(kept, Some("1 ")), (restored, None)] {
+    for (directory, list) in [(kept, Some("1 ")), (restored, None)] {
         let peers = [free_address()];
-        let server = Server::start_with(1, &folder, &peers, &["--shards", "2"]);
-        until("the server answers", || server.get("k39"));
+        let server = Server::start_with(1, &directory, &peers, &["--shards", "2"]);
+        until("the server responds", || server.get("k39"));
         assert_eq!(server.get("k10").as_deref(), Some("changed"));
         assert_eq!(server.get("k11"), None);
-        assert_eq!(server.get("list").as_deref(), list, "{}", folder.display());
+        assert_eq!(
+            server.get("list").as_deref(),
+            list,
+            "{}",
+            directory.display()
+        );
     }
 }
 
 #[test]
 fn merged_log_objects_and_a_named_restore_point_are_restored() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let archive = copy("third/archive", dir.path());
     // A restore asks the archived addresses whether the cluster is running. The original port is not this test's own.

@@ -1,4 +1,4 @@
-//! Servers that divide the keys: each shard is a Raft group of its own.
+//! Tests of real servers with several shards, each of which is its own Raft group.
 
 #[allow(dead_code, reason = "each test uses a part of it")]
 mod support;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use support::{Server, await_true, exchange};
 
 const SHARDS: [&str; 2] = ["--shard-bounds", "g,n,t"];
-/// One key of each shard.
+/// One key in each shard.
 const KEYS: [&str; 4] = ["a", "h", "o", "z"];
 
 fn put(server: &Server, key: &str, value: &str) -> (u16, Value) {
@@ -22,7 +22,7 @@ fn get(server: &Server, key: &str) -> Value {
     server.kv(json!({"op": "get", "key": key})).1["value"].clone()
 }
 
-/// Who leads each shard, as this server knows.
+/// Returns the leader of each shard, according to this server.
 fn leaders(server: &Server) -> Vec<String> {
     let status = server.status().unwrap_or_default();
     let shards = status["shards"].as_array().cloned().unwrap_or_default();
@@ -31,7 +31,7 @@ fn leaders(server: &Server) -> Vec<String> {
 }
 
 fn await_leaders(servers: &[Server]) {
-    await_true("every shard is led", || {
+    await_true("every shard has a leader", || {
         servers.iter().all(|server| {
             let leaders = leaders(server);
             leaders.len() == KEYS.len() && !leaders.iter().any(String::is_empty)
@@ -40,19 +40,19 @@ fn await_leaders(servers: &[Server]) {
 }
 
 #[test]
-fn requests_find_their_shard_and_what_needs_two_is_refused() {
+fn requests_are_routed_to_their_shard_and_cross_shard_transactions_are_rejected() {
     let mut servers = Server::cluster(3, None, &SHARDS);
     servers.iter_mut().for_each(Server::start);
     await_leaders(&servers);
     for (place, key) in KEYS.iter().enumerate() {
-        let (status, answer) = put(&servers[place % 3], key, key);
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = put(&servers[place % 3], key, key);
+        assert_eq!(status, 200, "{response}");
     }
     for server in &servers {
         assert_eq!(KEYS.map(|key| get(server, key)), KEYS.map(Value::from));
     }
 
-    // A scan ends with its shard and says where to go on.
+    // A scan stops at the end of its shard and returns the key to continue from.
     let (mut from, mut found) = (String::new(), Vec::new());
     for _ in 0..KEYS.len() {
         let (_, scanned) = servers[0].post("/v1/scan", &json!({ "from": from }).to_string());
@@ -74,7 +74,7 @@ fn requests_find_their_shard_and_what_needs_two_is_refused() {
     );
     assert_eq!(get(&servers[0], "b"), "1");
 
-    // A session counts in every shard.
+    // A session is valid in every shard.
     let (status, opened) = servers[2].post("/v1/session", "");
     assert_eq!(status, 200, "{opened}");
     let session = json!({"registered": opened["registered"], "sequence": 1});
@@ -85,9 +85,9 @@ fn requests_find_their_shard_and_what_needs_two_is_refused() {
         }
     }
 
-    // An amount on its way to another shard arrives, and never more than there is.
-    let (_, answer) = put(&servers[0], "purse", "10");
-    assert!(answer["index"].is_u64(), "{answer}");
+    // A transfer to another shard arrives, and cannot overdraw its source.
+    let (_, response) = put(&servers[0], "purse", "10");
+    assert!(response["index"].is_u64(), "{response}");
     let transfer = |to: &str, amount: i64| {
         servers[1].kv(json!({"op": "transfer", "from": "purse", "to": to, "amount": amount}))
     };
@@ -110,7 +110,7 @@ fn requests_find_their_shard_and_what_needs_two_is_refused() {
         refused["message"]
             .as_str()
             .unwrap()
-            .contains("the shards 0 to 3")
+            .contains("has shards 0 to 3")
     );
 }
 
@@ -118,15 +118,15 @@ fn requests_find_their_shard_and_what_needs_two_is_refused() {
 fn leaders_are_spread_and_every_shard_survives_the_loss_of_all_servers() {
     let mut servers = Server::cluster(3, None, &SHARDS);
     servers.iter_mut().for_each(Server::start);
-    await_true("each shard is led by its server", || {
+    await_true("each shard has its preferred leader", || {
         leaders(&servers[0]) == ["n1", "n2", "n3", "n1"]
     });
     for round in 0..3 {
         for key in KEYS {
-            let (status, answer) = put(&servers[round], key, &format!("{key}{round}"));
-            assert_eq!(status, 200, "{answer}");
+            let (status, response) = put(&servers[round], key, &format!("{key}{round}"));
+            assert_eq!(status, 200, "{response}");
         }
-        // Its answer has no body.
+        // The response has no body.
         let _ = servers[round].try_post("/admin/checkpoint", "");
         servers.iter_mut().for_each(Server::kill);
         servers.iter_mut().for_each(Server::start);
@@ -135,7 +135,7 @@ fn leaders_are_spread_and_every_shard_survives_the_loss_of_all_servers() {
             assert_eq!(get(&servers[0], key), format!("{key}{round}"));
         }
     }
-    // All of them answer for all shards, also in their figures.
+    // A server's status and metrics cover all shards.
     let status = servers[0].status().unwrap();
     assert_eq!(status["bounds"], json!(["g", "n", "t"]));
     assert_eq!(status["keys"], 4);
@@ -146,13 +146,13 @@ fn leaders_are_spread_and_every_shard_survives_the_loss_of_all_servers() {
 }
 
 #[test]
-fn what_is_on_its_way_between_shards_arrives_once_whoever_is_killed_meanwhile() {
+fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
     let mut servers = Server::cluster(3, None, &SHARDS);
     servers.iter_mut().for_each(Server::start);
     await_leaders(&servers);
     for key in KEYS {
-        let (status, answer) = put(&servers[0], key, "100");
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = put(&servers[0], key, "100");
+        assert_eq!(status, 200, "{response}");
     }
     let addresses: Vec<_> = servers.iter().map(|server| server.addr).collect();
     let is_over = AtomicBool::new(false);
@@ -169,11 +169,11 @@ fn what_is_on_its_way_between_shards_arrives_once_whoever_is_killed_meanwhile() 
                     let transfer =
                         json!({"op": "transfer", "from": from, "to": to, "amount": 1 + count % 7});
                     let body = transfer.to_string();
-                    // The server may be gone, or go.
-                    let answer = TcpStream::connect(addresses[client])
+                    // The server may be down, or may be killed during the request.
+                    let response = TcpStream::connect(addresses[client])
                         .ok()
                         .and_then(|stream| exchange(stream, "POST", "/v1/kv", body.as_bytes()));
-                    if answer.is_some_and(|(status, _)| status == 200) {
+                    if response.is_some_and(|(status, _)| status == 200) {
                         made.fetch_add(1, Ordering::Relaxed);
                     }
                 }
@@ -197,39 +197,39 @@ fn what_is_on_its_way_between_shards_arrives_once_whoever_is_killed_meanwhile() 
 }
 
 #[test]
-fn a_neighbour_and_a_folder_with_other_shards_are_refused() {
+fn a_peer_and_a_directory_with_a_different_layout_are_rejected() {
     let mut servers = Server::cluster(2, None, &["--shards", "4"]);
     servers[1].change("4", "3");
     servers.iter_mut().for_each(Server::start);
-    let said = |server: &Server| std::fs::read_to_string(server.log()).unwrap();
+    let message = |server: &Server| std::fs::read_to_string(server.log()).unwrap();
     for server in &servers {
         await_true("it refuses the other", || {
-            said(server).contains("it divides the keys into other shards")
+            message(server).contains("it has a different shard layout")
         });
     }
     let server = &mut servers[0];
     server.kill();
     server.change("4", "2");
     server.start();
-    await_true("it refuses the folder", || !server.is_running());
-    let said = said(server);
+    await_true("the server rejects the directory", || !server.is_running());
+    let message = message(server);
     assert!(
-        said.contains("it has 4 shards, bounds F") && said.contains("2 shards"),
-        "{said}"
+        message.contains("it has 4 shards, bounds F") && message.contains("2 shards"),
+        "{message}"
     );
 }
 
-/// Its number; the leader of the first shard takes it, whoever that is now.
+/// Takes a global snapshot on whichever server leads the first shard, and returns its number.
 fn take_snapshot(servers: &[Server]) -> u64 {
     let mut taken = None;
     await_true("a snapshot is taken", || {
-        let mut asked = servers
+        let mut responses = servers
             .iter()
             .map(|server| server.post("/admin/snapshot", ""));
-        taken = asked.find_map(|(status, answer)| match status {
-            200 => answer["snapshot"].as_u64(),
+        taken = responses.find_map(|(status, response)| match status {
+            200 => response["snapshot"].as_u64(),
             _ => {
-                assert_eq!(answer["definite"], true, "{answer}");
+                assert_eq!(response["definite"], true, "{response}");
                 None
             }
         });
@@ -238,7 +238,7 @@ fn take_snapshot(servers: &[Server]) -> u64 {
     taken.unwrap()
 }
 
-/// The newest ones of which the archive has a shard, as far as the leaders know.
+/// Returns each shard's newest archived global snapshot, according to the leaders.
 fn archived_snapshots(servers: &[Server]) -> Vec<u64> {
     let statuses = servers
         .iter()
@@ -258,7 +258,7 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
     let mut servers = Server::cluster(3, None, &args);
     servers.iter_mut().for_each(Server::start);
     await_leaders(&servers);
-    // However far the next one by interval is, the archive is of use as soon as it has all shards.
+    // The archive is restorable as soon as it has all shards, without waiting for the next periodic snapshot.
     await_true("there is a snapshot to go back to", || {
         archived_snapshots(&servers).len() == KEYS.len()
     });
@@ -278,7 +278,7 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
         });
     }
     await_true("the archive has it of every shard", || {
-        // Another leader of a shard asks for a newer one.
+        // A new leader of a shard may request a newer snapshot.
         let archived = archived_snapshots(&servers);
         archived.len() == KEYS.len() && archived.iter().all(|snapshot| *snapshot >= number)
     });
@@ -300,11 +300,11 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
     strata(&["archive", "verify", url]);
     let out = back[0].data.path().to_str().unwrap();
     let args = ["restore", "--from", url, "--servers", "1", "--out", out];
-    let told = strata(&[&args[..], &["--to", &format!("@{number}")]].concat());
-    assert!(told.contains("of 4 shards"), "{told}");
+    let output_text = strata(&[&args[..], &["--to", &format!("@{number}")]].concat());
+    assert!(output_text.contains("of 4 shards"), "{output_text}");
     back[0].start();
     await_leaders(&back);
-    await_true("all is as it was at that moment", || {
+    await_true("all keys have their values from the snapshot", || {
         KEYS.iter().all(|key| get(&back[0], key) == "before")
     });
 }

@@ -1,9 +1,9 @@
-//! Three servers under the clients that a service gets: some give up, some stay and say nothing, some send half a request;
-//! and servers are restarted, in order or by a kill. Nothing that was acknowledged may be lost or doubled, and nobody may be
-//! told that there is no room.
+//! A soak test of three servers with realistic clients: some disconnect early, some stay idle, and some send partial
+//! requests. Servers are stopped or killed, and restarted. No acknowledged write may be lost or duplicated, and no
+//! client may be rejected for overload.
 //!
-//! Ten seconds in `cargo test`. `STRATA_SOAK=600 cargo test -p cluster --test soak -- --nocapture` takes ten minutes and
-//! prints figures; `STRATA_SOAK_SEED` repeats what was done, though not when.
+//! It runs for ten seconds in `cargo test`. `STRATA_SOAK=600 cargo test -p cluster --test soak -- --nocapture` runs for
+//! ten minutes and prints statistics. `STRATA_SOAK_SEED` reproduces the actions, but not their timing.
 
 #[allow(dead_code, reason = "each test uses a part of it")]
 mod support;
@@ -20,9 +20,9 @@ use std::time::{Duration, Instant};
 use support::{LIMIT, Server, await_true, exchange};
 
 const SERVERS: usize = 3;
-/// Files that a server may have open: about 80 of them for clients.
+/// Each server's limit on open files, which leaves about 80 for clients.
 const FILES: u64 = 256;
-/// Connections to each server that say nothing more: as many as have room.
+/// Idle connections to each server: enough to fill all client slots.
 const SILENT: usize = 80;
 const WRITERS: u64 = 4;
 const QUITTERS: u64 = 2;
@@ -30,13 +30,13 @@ const QUITTERS: u64 = 2;
 struct Soak {
     servers: Vec<SocketAddr>,
     seed: u64,
-    ended: AtomicBool,
-    /// What was answered instead of success, by code.
-    answers: Mutex<BTreeMap<String, u64>>,
+    stopped: AtomicBool,
+    /// Counts of error responses, by code.
+    responses: Mutex<BTreeMap<String, u64>>,
     acknowledged: AtomicU64,
     given_up: AtomicU64,
     silent: AtomicU64,
-    /// Longest time from the first try of a request to its success.
+    /// Longest time from the first attempt at a request to its success.
     longest_ms: AtomicU64,
 }
 
@@ -45,28 +45,28 @@ impl Soak {
         Pcg64Mcg::seed_from_u64(self.seed ^ (actor << 32))
     }
 
-    fn goes_on(&self) -> bool {
-        !self.ended.load(Ordering::Relaxed)
+    fn is_active(&self) -> bool {
+        !self.stopped.load(Ordering::Relaxed)
     }
 
     fn pick(&self, rng: &mut Pcg64Mcg) -> SocketAddr {
         self.servers[(rng.next_u64() % SERVERS as u64) as usize]
     }
 
-    /// Asks one server after the other until one says that it is done.
-    fn insist(&self, rng: &mut Pcg64Mcg, path: &str, body: &Value) -> Value {
+    /// Retries a request on random servers until it succeeds.
+    fn request_until_ok(&self, rng: &mut Pcg64Mcg, path: &str, body: &Value) -> Value {
         let began = Instant::now();
         let body = body.to_string();
         loop {
             let stream = TcpStream::connect(self.pick(rng));
-            let answer = stream
+            let response = stream
                 .ok()
                 .and_then(|stream| exchange(stream, "POST", path, body.as_bytes()));
-            let code = match answer {
-                Some((200, answer)) => {
+            let code = match response {
+                Some((200, response)) => {
                     let took = began.elapsed().as_millis() as u64;
                     self.longest_ms.fetch_max(took, Ordering::Relaxed);
-                    return answer;
+                    return response;
                 }
                 Some((_, error)) => error["code"].as_str().unwrap_or("no code").to_owned(),
                 None => "no connection".to_owned(),
@@ -75,7 +75,7 @@ impl Soak {
                 !["superseded", "overloaded", "bad-request"].contains(&code.as_str()),
                 "{code} for {body}"
             );
-            *self.answers.lock().unwrap().entry(code).or_default() += 1;
+            *self.responses.lock().unwrap().entry(code).or_default() += 1;
             assert!(
                 began.elapsed() < LIMIT,
                 "no success within {LIMIT:?}: {body}"
@@ -84,39 +84,39 @@ impl Soak {
         }
     }
 
-    /// Counts its own key up, each step once however often it must be asked for. Returns how far it came.
+    /// Increments this writer's key, exactly once per step despite retries. Returns the final count.
     fn write(&self, writer: u64) -> u64 {
         let mut rng = self.rng(writer);
         let client = match writer % 2 {
             0 => json!({"client": rng.next_u64()}),
             _ => {
-                let opened = self.insist(&mut rng, "/v1/session", &json!({}));
+                let opened = self.request_until_ok(&mut rng, "/v1/session", &json!({}));
                 json!({"registered": opened["registered"]})
             }
         };
         let mut sequence = 0;
-        while self.goes_on() {
+        while self.is_active() {
             sequence += 1;
             let mut session = client.clone();
             session["sequence"] = sequence.into();
             let add = json!({
                 "op": "add", "key": format!("writer{writer}"), "amount": 1, "session": session
             });
-            let answer = self.insist(&mut rng, "/v1/kv", &add);
-            assert_eq!(answer["value"], json!(sequence.to_string()), "{add}");
+            let response = self.request_until_ok(&mut rng, "/v1/kv", &add);
+            assert_eq!(response["value"], json!(sequence.to_string()), "{add}");
             self.acknowledged.fetch_add(1, Ordering::Relaxed);
         }
         sequence
     }
 
-    /// Asks, or begins to, and leaves.
+    /// Repeatedly sends a whole or partial request and disconnects.
     fn give_up(&self, quitter: u64) {
         let mut rng = self.rng(100 + quitter);
         let body = json!({"op": "add", "key": "given-up", "amount": 1}).to_string();
         let length = body.len();
         let whole =
             format!("POST /v1/kv HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\n{body}");
-        while self.goes_on() {
+        while self.is_active() {
             let Ok(mut stream) = TcpStream::connect(self.pick(&mut rng)) else {
                 std::thread::sleep(Duration::from_millis(10));
                 continue;
@@ -125,18 +125,18 @@ impl Soak {
                 0 => rng.next_u64() as usize % whole.len(),
                 _ => whole.len(),
             };
-            // The server may be ending.
+            // The server may be shutting down.
             let _ = stream.write_all(&whole.as_bytes()[..sent]);
             self.given_up.fetch_add(1, Ordering::Relaxed);
             std::thread::sleep(Duration::from_millis(rng.next_u64() % 10));
         }
     }
 
-    /// Holds connections on which nothing more is said, and makes new ones for those that the servers end.
-    fn be_silent(&self) {
+    /// Holds idle connections, and replaces those that the servers close.
+    fn hold_idle_connections(&self) {
         let mut rng = self.rng(200);
         let mut held: Vec<(SocketAddr, TcpStream)> = Vec::new();
-        while self.goes_on() {
+        while self.is_active() {
             held.retain_mut(|(_, stream)| match stream.read(&mut [0; 1_024]) {
                 Ok(bytes) => bytes > 0,
                 Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,
@@ -146,12 +146,12 @@ impl Soak {
             if to_it < SILENT
                 && let Ok(mut stream) = TcpStream::connect(server)
             {
-                let said = match rng.next_u64() % 3 {
+                let message = match rng.next_u64() % 3 {
                     0 => "",
                     1 => "POST /v1/kv HTTP/1.1\r\nhost: x\r\ncontent-le",
                     _ => "GET /status HTTP/1.1\r\nhost: x\r\n\r\n",
                 };
-                let _ = stream.write_all(said.as_bytes());
+                let _ = stream.write_all(message.as_bytes());
                 stream.set_nonblocking(true).unwrap();
                 held.push((server, stream));
                 self.silent.fetch_max(held.len() as u64, Ordering::Relaxed);
@@ -161,14 +161,17 @@ impl Soak {
     }
 }
 
-/// Ends one server after the other and brings it back; returns how often.
+/// Repeatedly stops or kills a server and restarts it. Returns the number of restarts.
 fn restart(servers: &mut [Server], soak: &Soak, end: Instant, refused: &mut f64) -> u64 {
     let mut rng = soak.rng(300);
     let mut restarts = 0;
     while Instant::now() < end {
         std::thread::sleep(Duration::from_millis(500 + rng.next_u64() % 2_500));
         for server in servers.iter_mut() {
-            assert!(server.is_running(), "a server ended by itself; see its log");
+            assert!(
+                server.is_running(),
+                "a server exited unexpectedly; see its log"
+            );
         }
         let server = &mut servers[(rng.next_u64() % SERVERS as u64) as usize];
         *refused += server.metric("strata_client_connections_refused_total");
@@ -189,7 +192,7 @@ fn restart(servers: &mut [Server], soak: &Soak, end: Instant, refused: &mut f64)
 }
 
 #[test]
-fn nothing_is_lost_and_nobody_refused_whatever_clients_do() {
+fn no_write_is_lost_and_no_client_is_rejected() {
     let number = |name: &str, default: u64| match std::env::var(name) {
         Ok(text) => text
             .parse()
@@ -204,8 +207,8 @@ fn nothing_is_lost_and_nobody_refused_whatever_clients_do() {
     let soak = Soak {
         servers: servers.iter().map(|server| server.addr).collect(),
         seed: number("STRATA_SOAK_SEED", 1),
-        ended: AtomicBool::new(false),
-        answers: Mutex::default(),
+        stopped: AtomicBool::new(false),
+        responses: Mutex::default(),
         acknowledged: AtomicU64::new(0),
         given_up: AtomicU64::new(0),
         silent: AtomicU64::new(0),
@@ -225,9 +228,9 @@ fn nothing_is_lost_and_nobody_refused_whatever_clients_do() {
             let soak = &soak;
             scope.spawn(move || soak.give_up(quitter));
         }
-        scope.spawn(|| soak.be_silent());
-        // The others end also if this panics.
-        let ending = Ending(&soak.ended);
+        scope.spawn(|| soak.hold_idle_connections());
+        // The guard stops the other threads even if this one panics.
+        let ending = Ending(&soak.stopped);
         let restarts = restart(&mut servers, &soak, Instant::now() + length, &mut refused);
         drop(ending);
         let written: Vec<u64> = writers
@@ -239,9 +242,12 @@ fn nothing_is_lost_and_nobody_refused_whatever_clients_do() {
 
     for (writer, steps) in written.iter().enumerate() {
         for server in &servers {
-            let (status, answer) =
+            let (status, response) =
                 server.kv(json!({"op": "get", "key": format!("writer{writer}")}));
-            assert_eq!((status, &answer["value"]), (200, &json!(steps.to_string())));
+            assert_eq!(
+                (status, &response["value"]),
+                (200, &json!(steps.to_string()))
+            );
         }
     }
     let (_, left) = servers[0].kv(json!({"op": "get", "key": "given-up"}));
@@ -258,15 +264,18 @@ fn nothing_is_lost_and_nobody_refused_whatever_clients_do() {
         let log = std::fs::read_to_string(server.log()).unwrap();
         assert!(!log.contains("ERROR") && !log.contains("panicked"), "{log}");
     }
-    assert_eq!(refused, 0.0, "clients were told that there is no room");
+    assert_eq!(
+        refused, 0.0,
+        "clients were rejected at the connection limit"
+    );
     println!(
         "{length:?}, seed {}: {} writes acknowledged, {applied} of {given_up} applied whose clients had gone, up to {} \
-         silent connections, {restarts} restarts; a write took {} ms at the most; tried again after {:?}",
+         silent connections, {restarts} restarts; the slowest write took {} ms; retried after {:?}",
         soak.seed,
         soak.acknowledged.load(Ordering::Relaxed),
         soak.silent.load(Ordering::Relaxed),
         soak.longest_ms.load(Ordering::Relaxed),
-        soak.answers.lock().unwrap(),
+        soak.responses.lock().unwrap(),
     );
 }
 

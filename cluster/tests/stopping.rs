@@ -1,4 +1,4 @@
-//! A leader that is told to stop hands over first: clients of the other servers see nothing of it.
+//! A leader that is stopped transfers leadership first, so clients of the other servers see no errors.
 
 mod servers;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 use servers::{Server, free_address, until};
 
 fn leads(server: &Server) -> bool {
-    let status = server.ask("GET /status", "");
+    let status = server.request("GET /status", "");
     let status = status.and_then(|status| serde_json::from_str::<Value>(&status).ok());
     status.is_some_and(|status| status["role"] == "leader")
 }
@@ -29,7 +29,10 @@ fn while_a_leader_stops_no_request_at_another_server_fails() {
     for number in 0.. {
         let body = format!(r#"{{"op":"put","key":"k{number}","value":"v"}}"#);
         for server in &servers {
-            assert!(server.ask("POST /v1/kv", &body).is_some(), "put {number}");
+            assert!(
+                server.request("POST /v1/kv", &body).is_some(),
+                "put {number}"
+            );
         }
         after += u32::from(stopping.child.try_wait().unwrap().is_some());
         if after == 20 {

@@ -1,7 +1,7 @@
-//! Bugs planted on purpose, each a pattern that was published for some real system, to show that the simulation finds it.
+//! Deliberately planted bugs, modelled on published bugs of real systems, which show that the simulation finds them.
 //!
-//! They are compiled in only in debug builds and with the cargo feature `bugs`. One is active at a time, chosen by name
-//! (`shakedown sim --bug NAME`). [`ALL`] lists them. In the code, a bug is a condition at the place where the pattern sits.
+//! They are compiled only in debug builds and with the cargo feature `bugs`. One is active at a time, selected by name
+//! (`shakedown sim --bug NAME`). [`ALL`] lists them. Each bug is a condition at the relevant place in the code.
 //!
 //! [`Bug`] is a released exhaustive enum and cannot grow. Add new bugs to the `internal` section of the catalogue.
 
@@ -64,19 +64,19 @@ macro_rules! catalogue {
 catalogue! {
     public {
         TruncateBeforeManifest = 1, "truncate-before-manifest",
-            "the log is cut when a checkpoint begins, not when it is durable", "RedisRaft #43";
+            "the log is truncated when a checkpoint begins, not when it is durable", "RedisRaft #43";
         LogAndCheckpointApart, "log-and-checkpoint-apart",
-            "after a crash between image and log mark, the old log is taken as it is", "TiKV #12618, curvine #1551";
+            "after a crash between installing a snapshot and marking the log, the old log is trusted", "TiKV #12618, curvine #1551";
         OfferNeverRepeated, "offer-never-repeated",
-            "a transfer whose answer was lost is never taken up again", "etcd #10225, TiKV #16435";
+            "a snapshot transfer whose response was lost is never resumed", "etcd #10225, TiKV #16435";
         ImageNewerThanItsIndex, "image-newer-than-its-index",
-            "the image holds more than the index that it names", "convex #276";
+            "a snapshot contains changes after its index", "convex #276";
         DedupNotInImage, "dedup-not-in-image",
-            "which commands were applied is not part of the image", "etcd/raft session patterns";
+            "the deduplication state is not part of the snapshot", "etcd/raft session patterns";
         MembersNotInImage, "members-not-in-image",
-            "a checkpoint names the first members, not those at its index", "etcd #13741, raft-rs #472";
+            "a checkpoint records the initial members, not those at its index", "etcd #13741, raft-rs #472";
         ImageWithoutData, "image-without-data",
-            "an install moves the index on and leaves the state as it was", "nodedb #162";
+            "installing a snapshot advances the index but leaves the state unchanged", "nodedb #162";
         UnknownTermMatches, "unknown-term-matches",
             "entries are accepted after an index whose term is not known", "d-engine #442";
         NewPagesMissing, "new-pages-missing",
@@ -86,7 +86,7 @@ catalogue! {
         DeltaMissesFirstIndex, "delta-misses-first-index",
             "an increment begins one index too late", "off by one at the swap of dirty maps";
         InputsRemovedBeforeManifest, "inputs-removed-before-manifest",
-            "files of the old chain go before the manifest names the new one", "LSM merge patterns";
+            "files of the old chain are removed before the manifest lists the new one", "LSM merge patterns";
         ManifestNotSynced, "manifest-not-synced",
             "the manifest is renamed before its content is durable", "the classic rename without fsync";
         CheckpointNotSynced, "checkpoint-not-synced",
@@ -96,11 +96,11 @@ catalogue! {
         AckBeforeSync, "ack-before-sync",
             "entries are acknowledged before they are durable", "etcd, Redis: everysec patterns";
         ReadWithoutRound, "read-without-round",
-            "a leader answers reads without asking whether it still leads", "etcd before 2.x reads, Consul default";
+            "a leader serves reads without confirming its leadership", "etcd before 2.x reads, Consul default";
         ReadBeforeFirstCommit, "read-before-first-commit",
-            "a new leader answers reads before it knows what is committed", "Raft thesis, 6.4";
+            "a new leader serves reads before it knows what is committed", "Raft thesis, 6.4";
         TruncateWithoutConflict, "truncate-without-conflict",
-            "an append cuts what follows it although nothing contradicts", "Raft, figure 2, AppendEntries 3";
+            "an append truncates later entries although there is no conflict", "Raft, figure 2, AppendEntries 3";
         RetryAppliedTwice, "retry-applied-twice",
             "a command that was proposed twice takes effect twice", "RedisRaft #44";
         VoteForShorterLog, "vote-for-shorter-log",
@@ -110,33 +110,33 @@ catalogue! {
         TornTailTrusted, "torn-tail-trusted",
             "a server does not start when its log ends in a torn record", "NuRaft, wal repair patterns";
         FailedSyncTrusted, "failed-sync-trusted",
-            "after a sync that failed, the next one is believed", "Rebello et al., ATC 2020";
+            "after a failed sync, the next one is trusted", "Rebello et al., ATC 2020";
         SecondVoteInHaste, "second-vote-in-haste",
-            "a server that takes the leader for ended votes for whoever asks", "Raft, figure 2, RequestVote 2";
+            "a server that suspects a leader crash votes for every candidate", "Raft, figure 2, RequestVote 2";
         MessageTakenTwice, "message-taken-twice",
             "a message between shards that is offered again is taken again", "at-least-once delivery without numbers";
         MessageForgottenEarly, "message-forgotten-early",
             "a shard forgets a message when it is offered, not when it was taken", "at-most-once delivery";
         LogGapUnnoticed, "log-gap-unnoticed",
-            "the log goes before it is archived, and the archive goes on behind the gap", "wal-g #121";
+            "the log is compacted before it is archived, and the archive continues after the gap", "wal-g #121";
         FullWindowKept, "full-window-kept",
-            "what was sent to a follower that has ended counts against its limit of bytes for good", "strata until 2026-12";
+            "messages sent to a crashed follower count against its in-flight byte limit forever", "strata until 2026-12";
         SnapshotOvertaken, "snapshot-overtaken",
             "a message between shards arrives before the global snapshot that its sender had passed", "Chandy and Lamport 1985";
         ForgottenBeforeSnapshot, "forgotten-before-snapshot",
             "a snapshot lacks a message that was taken after it, as its sender had forgotten it before", "Lai and Yang 1987";
         PartWithoutIncrements, "part-without-increments",
-            "what is loaded only when it is wanted lacks what later checkpoints changed", "Graefe, Guy and Sauer 2014";
+            "a lazily loaded part lacks the changes of later checkpoints", "Graefe, Guy and Sauer 2014";
         WritesWaitTooLong, "writes-wait-too-long",
-            "after a start, a transaction does not see earlier writes that are still to be made", "parallel redo without order";
+            "during replay, a transaction does not see earlier writes that are still buffered", "parallel redo without order";
         BrokenPartServed, "broken-part-served",
-            "a part of the state that can't be read is taken for an empty one", "Ganesan et al., FAST 2017";
+            "an unreadable part of the state is treated as empty", "Ganesan et al., FAST 2017";
         ChangedPageLetGo, "changed-page-let-go",
-            "a page leaves the memory though its last changes are in no checkpoint", "a buffer pool that does not write back";
+            "a page is evicted although its last changes are in no checkpoint", "a buffer pool that does not write back";
         LineageNotTakenOver, "lineage-not-taken-over",
-            "a server that joins a restored cluster keeps the lineage of its empty folder", "strata until 2026-12";
+            "a server that joins a restored cluster keeps the lineage of its empty data directory", "strata until 2026-12";
         EntrySkipped, "entry-skipped",
-            "one server counts some entries as applied and leaves its state as it was", "etcd #13766";
+            "one server counts some entries as applied and leaves its state unchanged", "etcd #13766";
     }
     internal {
         StaleSnapshotInstalled = 128, "stale-snapshot-installed",
@@ -182,7 +182,7 @@ pub fn planted(bug: Bug) -> bool {
     ARE_BUILT && CHOSEN.load(Ordering::Relaxed) == bug as u8
 }
 
-/// Chooses a bug for this whole process, or none. False if this build has none.
+/// Activates a bug for the whole process, or deactivates all. Returns false if this build has no planted bugs.
 pub fn plant(bug: Option<Bug>) -> bool {
     CHOSEN.store(bug.map_or(0, |bug| bug as u8), Ordering::Relaxed);
     ARE_BUILT || bug.is_none()

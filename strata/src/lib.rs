@@ -1,9 +1,10 @@
-//! strata: a replicated key-value store whose point is recovery, by checkpoint, delta log and Raft.
+//! strata: a replicated key-value store designed around recovery, using checkpoints, a delta log and Raft.
 //!
-//! Decisions are pure code ([`raft`], [`replica`]); disk, network and clock are doors with a simulated
-//! twin each. Read [`types`] first, then [`raft`] for consensus, [`log`] and [`checkpoint`] for what is
-//! kept, [`archive`] for what outlives all servers, [`shards`] for how keys are divided, [`machine`] for what is
-//! computed, [`server`] for the program around it. The crate `simulation` tries all of it.
+//! All decisions are made in code that does no I/O ([`raft`], [`replica`]). The disk, the network and the clock each
+//! have a real and a simulated implementation. Read [`types`] first, then [`raft`] for consensus, [`log`] and
+//! [`checkpoint`] for local storage, [`archive`] for backups that survive the loss of all servers, [`shards`] for key
+//! partitioning, [`machine`] for the state machine, and [`server`] for the program around it. The `simulation` crate
+//! tests all of it.
 
 pub mod api;
 pub mod archive;
@@ -25,6 +26,5 @@ pub mod transfer;
 pub mod types;
 mod version;
 
-/// Tells this build from others, in hexadecimal digits: a hash of its sources, of the versions of its dependencies and of
-/// how it was compiled.
+/// Identifies this build: a hexadecimal hash of its sources, its dependency versions and its compiler settings.
 pub const BUILD: &str = env!("STRATA_BUILD");

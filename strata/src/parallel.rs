@@ -1,8 +1,8 @@
-//! The same work on many things, on several threads.
+//! A parallel map over a slice.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Does something with each item, on so many threads at the most; the results in the order of the items, or an error.
+/// Applies `act` to each item on up to `threads` threads. Returns the results in item order, or an error.
 pub fn in_parallel<T: Sync, R: Send, E: Send>(
     items: &[T],
     threads: usize,
@@ -22,7 +22,7 @@ pub fn in_parallel<T: Sync, R: Send, E: Send>(
             };
             let result = act(item);
             if result.is_err() {
-                // Nobody needs begin another one.
+                // Stop the other workers from starting another item.
                 next.store(items.len(), Ordering::Relaxed);
             }
             done.push((at, result));

@@ -1,8 +1,8 @@
-//! A data folder: the log and the checkpoints, and how a server comes back from them.
+//! A server's data directory, which holds the log and the checkpoints, and recovery from it.
 //!
-//! Restart = newest checkpoint + the log after it. [`Opened::load`] puts the two together and refuses what does not
-//! fit; afterwards log and checkpoints go to the threads that write them. [`owner`] tells whose folder it is, and
-//! [`crate::shards::folder`] which shards it has.
+//! A server restarts from its newest checkpoint plus the log after it. [`Opened::load`] combines the two and fails if
+//! they are inconsistent. The log and the checkpoints are then passed to the threads that write them. [`owner`] records
+//! which server owns the directory, and [`crate::shards::folder`] records its shards.
 
 pub mod images;
 pub mod owner;
@@ -20,7 +20,7 @@ use crate::types::{Lineage, ServerId, ShardId, SnapshotMeta};
 use owner::OwnerError;
 use std::sync::Arc;
 
-/// Of folders that are made by tools.
+/// Segment size for data directories that offline tools create.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -33,45 +33,47 @@ pub enum StoreError {
     Owner(#[from] OwnerError),
     #[error(transparent)]
     Shards(#[from] folder::FolderError),
-    /// Every server that starts leaves a segment.
+    /// The log is missing. Every server creates a segment on startup, so it must have been deleted.
     #[error(
-        "{}: no segment is left of the log that a server had written; nothing was changed. Bring it back from a copy, \
-         or replace this server (remove it, empty its folder, add it)",
+        "{}: all log segments are missing; nothing was changed. Restore them from a copy, \
+         or replace this server (remove it, empty its data directory, and add it again)",
         log::FOLDER
     )]
     NoLog,
-    #[error("a restore into it has not finished; nothing was changed. Run `strata restore` again")]
+    #[error(
+        "a restore into this directory has not finished; nothing was changed. Run `strata restore` again"
+    )]
     Unfinished,
-    /// The parts are sound and do not fit together.
+    /// The log and the checkpoint are each intact, but there is a gap between them.
     #[error(
         "the log begins at entry {first}, the checkpoint ends at {checkpoint}: entries between are missing"
     )]
     Gap { checkpoint: u64, first: u64 },
 }
 
-/// A data folder of several shards after a restart.
+/// The recovered contents of a data directory with several shards.
 pub struct RecoveredShards {
     pub shards: Vec<RecoveredShard>,
     pub torn_bytes: u64,
     pub log: DeltaLog,
 }
 
-/// One of them.
+/// The recovered contents of one shard.
 pub struct RecoveredShard {
     pub restored: RecoveredLog,
     pub loaded: Loaded,
-    /// Number of this start.
+    /// Boot counter, incremented on every start.
     pub boot: u64,
     pub checkpoints: Checkpoints,
 }
 
 impl RecoveredShard {
-    /// The replica that goes on from here, its checkpoints, and what of its state is still to be loaded. `proves`: whether
-    /// checkpoints are read back after they were written.
+    /// Creates the replica. Also returns its checkpoints and the part of its state that is not loaded yet. If `verify`
+    /// is set, checkpoints are read back after they are written.
     pub fn begin(
         self,
         config: replica::Config,
-        proves: bool,
+        verify: bool,
     ) -> Result<(Replica, Checkpoints, Option<Rest>), Impossible> {
         let Self {
             restored,
@@ -79,7 +81,7 @@ impl RecoveredShard {
             boot,
             mut checkpoints,
         } = self;
-        checkpoints.prove(proves);
+        checkpoints.prove(verify);
         if let Some(memory) = config.memory {
             checkpoints.serve_cold(memory, loaded.rest.as_ref());
         }
@@ -92,76 +94,77 @@ impl RecoveredShard {
     }
 }
 
-/// A data folder of one shard after a restart.
+/// The recovered contents of a data directory with a single shard.
 pub struct Recovered {
     pub restored: RecoveredLog,
     pub loaded: Loaded,
-    /// Number of this start.
+    /// Boot counter, incremented on every start.
     pub boot: u64,
     pub torn_bytes: u64,
     pub log: DeltaLog,
     pub checkpoints: Checkpoints,
 }
 
-/// Opens a data folder: first [`Opened`], which is quick, then the machine.
+/// A data directory whose manifest and log have been read. The slower step, loading the state machine, is still to
+/// come.
 pub struct Opened {
     log: DeltaLog,
     shards: Vec<(Replayed, Checkpoints)>,
     threads: usize,
 }
 
-/// Opens the folder of this server, or one that is nobody's yet; refuses another's.
+/// Opens a data directory that belongs to `server` or has no owner yet. Fails if another server owns it.
 pub fn open_as(
     server: ServerId,
     disk: Arc<dyn Disk>,
     segments: Segments,
-    least_boot: u64,
+    min_boot: u64,
     policy: Policy,
     threads: usize,
 ) -> Result<Opened, StoreError> {
     let layout = Layout::default();
-    open_shards_as(server, &layout, disk, segments, least_boot, policy, threads)
+    open_shards_as(server, &layout, disk, segments, min_boot, policy, threads)
 }
 
-/// The same with these shards; refuses a folder that has others.
+/// Like [`open_as`], for the given shard layout. Fails if the directory has a different layout.
 pub fn open_shards_as(
     server: ServerId,
     layout: &Layout,
     disk: Arc<dyn Disk>,
     segments: Segments,
-    least_boot: u64,
+    min_boot: u64,
     policy: Policy,
     threads: usize,
 ) -> Result<Opened, StoreError> {
-    let nobodys = owner::check(disk.as_ref(), server)?;
-    if !nobodys && log::is_gone(disk.as_ref())? {
+    let unowned = owner::check(disk.as_ref(), server)?;
+    if !unowned && log::is_gone(disk.as_ref())? {
         return Err(StoreError::NoLog);
     }
-    let opened = open_shards(layout, disk.clone(), segments, least_boot, policy, threads)?;
-    if nobodys {
-        // Last, so that an owner proves that there was a log.
+    let opened = open_shards(layout, disk.clone(), segments, min_boot, policy, threads)?;
+    if unowned {
+        // Written last, so that an owner file proves that a log existed.
         owner::write(disk.as_ref(), server)?;
     }
     Ok(opened)
 }
 
-/// Reads manifest and log, on so many threads.
+/// Reads the manifest and the log, using up to `threads` threads.
 pub fn open(
     disk: Arc<dyn Disk>,
     segments: Segments,
-    least_boot: u64,
+    min_boot: u64,
     policy: Policy,
     threads: usize,
 ) -> Result<Opened, StoreError> {
     let layout = Layout::default();
-    open_shards(&layout, disk, segments, least_boot, policy, threads)
+    open_shards(&layout, disk, segments, min_boot, policy, threads)
 }
 
 fn open_shards(
     layout: &Layout,
     disk: Arc<dyn Disk>,
     segments: Segments,
-    least_boot: u64,
+    min_boot: u64,
     policy: Policy,
     threads: usize,
 ) -> Result<Opened, StoreError> {
@@ -177,7 +180,7 @@ fn open_shards(
     let parts = layout.all().map(|shard| folder::of_shard(&disk, shard));
     let parts = parts.collect::<Result<Vec<_>, _>>();
     let parts = parts.map_err(folder::FolderError::Io)?;
-    let checkpoints = Checkpoints::open_shards(parts, least_boot, policy)?;
+    let checkpoints = Checkpoints::open_shards(parts, min_boot, policy)?;
     let (log, replayed) = DeltaLog::open_shards(disk, segments, layout.shards(), threads)?;
     Ok(Opened {
         log,
@@ -186,7 +189,8 @@ fn open_shards(
     })
 }
 
-/// Makes a folder of these shards: `log` writes the log of each from its source, `files` then its checkpoints.
+/// Creates a data directory with the given layout. For each shard, `log` writes the log from the shard's source, and
+/// `files` then writes the checkpoints.
 pub(crate) fn make<S, L, T, E: From<StoreError>>(
     into: &Arc<dyn Disk>,
     layout: &Layout,
@@ -196,7 +200,8 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
 ) -> Result<Vec<T>, E> {
     unfinished::begin(into.as_ref()).map_err(StoreError::from)?;
     folder::divide(into.as_ref(), layout, true).map_err(StoreError::from)?;
-    // The log first: a folder with a log and no manifest is refused, so what a crash leaves is never taken for whole.
+    // Write the log first. A directory with a log but no manifest is rejected, so a crash cannot leave one that looks
+    // complete.
     let segments = Segments::of(SEGMENT_BYTES);
     let (mut written, _) = DeltaLog::open_shards(into.clone(), segments, layout.shards(), 1)
         .map_err(StoreError::from)?;
@@ -204,7 +209,7 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     let logged = sources.map(|(shard, source)| log(shard, source, &mut written));
     let logged = logged.collect::<Result<Vec<L>, E>>()?;
     written.sync().map_err(StoreError::from)?;
-    // The first shard's manifest comes last, as it is the folder's.
+    // The first shard's manifest is written last because it is also the manifest of the directory.
     let mut made = Vec::new();
     for (shard, logged) in logged.into_iter().enumerate().rev() {
         let part = folder::of_shard(into, ShardId(shard as u16)).map_err(folder::FolderError::Io);
@@ -215,7 +220,7 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     Ok(made)
 }
 
-/// When a state is loaded: before its server serves, or as it is needed.
+/// Whether the state is loaded before the server starts serving, or on demand.
 #[derive(Clone, Copy)]
 enum Load {
     First,
@@ -223,7 +228,7 @@ enum Load {
 }
 
 impl Opened {
-    /// Loads the checkpoint and fits the log to it.
+    /// Loads the checkpoint and reconciles the log with it.
     pub fn load(self) -> Result<Recovered, StoreError> {
         let mut recovered = self.load_shards()?;
         let shard = recovered.shards.swap_remove(0);
@@ -237,14 +242,16 @@ impl Opened {
         })
     }
 
-    /// The same for several shards.
+    /// Like [`Opened::load`], for several shards.
     pub fn load_shards(self) -> Result<RecoveredShards, StoreError> {
         self.load_all(Load::First)
     }
 
-    /// The same, with most of each checkpoint still to be loaded by its [`crate::checkpoint::lazy::Rest`], where that is possible.
-    /// A shard whose checkpoint is broken comes without a state: [`Loaded::broken`]. Of each state so many bytes are to be in memory.
-    /// What a crash left half-made is still there, as it takes time to remove a large file: see [`Checkpoints::remove_unreferenced`].
+    /// Like [`Opened::load_shards`], but where possible leaves most of each checkpoint to be loaded later by its
+    /// [`crate::checkpoint::lazy::Rest`]. `memory` limits the bytes of each shard's state that are kept in memory.
+    ///
+    /// A shard whose checkpoint is corrupt is returned without a state (see [`Loaded::broken`]). Partial files left by
+    /// a crash are not removed, because deleting a large file is slow; see [`Checkpoints::remove_unreferenced`].
     pub fn load_shards_later(self, memory: Option<u64>) -> Result<RecoveredShards, StoreError> {
         self.load_all(Load::Later { memory })
     }
@@ -274,7 +281,7 @@ fn load(
 ) -> Result<RecoveredShard, StoreError> {
     let loaded = match when {
         Load::Later { memory } => match checkpoints.load_later(threads, memory) {
-            // Another server may have the state, which the log goes on from.
+            // The log is still usable, and another server may be able to send the state.
             Err(error @ (CheckpointError::Corrupt { .. } | CheckpointError::Image { .. })) => {
                 Loaded {
                     broken: Some(error.to_string()),
@@ -288,15 +295,15 @@ fn load(
     let snapshot = checkpoints.newest();
     let found = (replayed.base, replayed.entries.len());
     let lineage = checkpoints.manifest().lineage;
-    let restored = fit(lineage, snapshot, replayed)?;
+    let restored = reconcile(lineage, snapshot, replayed)?;
     if found != (restored.base, restored.entries.len()) && restored.entries.is_empty() {
-        // What the log lacks of the checkpoint's history is marked in it before anything follows. One that goes on after the
-        // checkpoint would end there.
+        // Record in the log that it now starts at the checkpoint, before anything is appended. A log that continues
+        // past the checkpoint must not get this mark, which would truncate it.
         log.append_to(shard, Some(restored.base), &[], None, 0)?;
         log.sync()?;
     }
     if let Load::First = when {
-        // The manifest is the right one: what it does not name was left half-made by a crash.
+        // The manifest is now known to be current, so any file it does not list was left behind by a crash.
         checkpoints.remove_unreferenced()?;
     }
     log.release(shard, restored.base.0 + 1, checkpoints.manifest().oldest());
@@ -309,8 +316,8 @@ fn load(
     })
 }
 
-/// Keeps of the log what belongs to the checkpoint's history.
-fn fit(
+/// Keeps the part of the log that belongs to the same history as the checkpoint.
+fn reconcile(
     lineage: Lineage,
     snapshot: SnapshotMeta,
     replayed: Replayed,
@@ -322,14 +329,17 @@ fn fit(
             first: replayed.base.0 + 1,
         });
     }
-    // Otherwise the checkpoint came from a leader, and the crash came before the log was marked; or the log lost
-    // its unsynced tail (sync policies other than `always`). A term of 0 is not known.
+    // The log may disagree with the checkpoint if the checkpoint was a leader's snapshot and the server crashed before
+    // marking the log, or if the log lost its unsynced tail (sync policies other than `always`). Term 0 means unknown.
     let known = replayed.term(at.0);
     let trusted = planted(Bug::LogAndCheckpointApart);
-    let (base, entries) = match known.is_some_and(|term| term == at.1 || term == 0) || trusted {
-        true if replayed.base.0 == at.0 && !trusted => (at, replayed.entries),
-        true => (replayed.base, replayed.entries),
-        false => (at, Vec::new()),
+    let matches = known.is_some_and(|term| term == at.1 || term == 0) || trusted;
+    let (base, entries) = if !matches {
+        (at, Vec::new())
+    } else if replayed.base.0 == at.0 && !trusted {
+        (at, replayed.entries)
+    } else {
+        (replayed.base, replayed.entries)
     };
     Ok(RecoveredLog {
         hard_state: replayed.hard_state,

@@ -1,4 +1,4 @@
-//! Versions of stored formats: a program reads those that it knows, and names them where it finds another one.
+//! Version checks for stored formats. The error for an unknown version lists the supported ones.
 
 use std::ops::RangeInclusive;
 
@@ -7,8 +7,9 @@ pub fn check(version: u32, known: RangeInclusive<u32>) -> Result<(), String> {
         return Ok(());
     }
     let (oldest, newest) = known.into_inner();
-    Err(match oldest == newest {
-        true => format!("version {version} is not known; version {newest} is"),
-        false => format!("version {version} is not known; versions {oldest} to {newest} are"),
+    Err(if oldest == newest {
+        format!("version {version} is not known; version {newest} is")
+    } else {
+        format!("version {version} is not known; versions {oldest} to {newest} are")
     })
 }

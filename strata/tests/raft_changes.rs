@@ -1,9 +1,9 @@
-//! The consensus core under changes of the members, hand-overs and leases, with an unkind network: messages are lost,
-//! doubled and reordered, servers crash, come back with what they had stored, or stand still for a while.
+//! Randomized test of the Raft core under membership changes, leadership transfers and leases. Messages are dropped,
+//! duplicated and reordered, and servers crash, restart from their stored state, or pause.
 //!
-//! What must hold at every step: one leader in a term, one entry at a committed index, no leader without what is
-//! committed, no lease held by one who does not know what is committed. At the end, when everything is healed,
-//! the members agree and commit.
+//! These invariants are checked at every step: a term has at most one leader, a committed index has one entry, a leader
+//! has every committed entry, and a lease holder knows the latest commit. After all faults are healed, the members must
+//! agree and commit.
 
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -19,24 +19,24 @@ const TICK_MS: u64 = 10;
 struct World {
     rng: Pcg64Mcg,
     now_ms: u64,
-    /// None: crashed.
+    /// `None` for a crashed server.
     servers: BTreeMap<ServerId, Option<Raft>>,
     disks: BTreeMap<ServerId, RecoveredLog>,
-    /// Servers that stand still until then.
+    /// Paused servers and the time at which each resumes.
     paused: BTreeMap<ServerId, u64>,
     network: Vec<(ServerId, ServerId, Message)>,
-    /// Links that lose everything.
+    /// Links that drop all messages.
     cut: BTreeSet<(ServerId, ServerId)>,
     leaders: BTreeMap<Term, ServerId>,
     committed: BTreeMap<Index, Term>,
     tickets: u64,
-    seen: Seen,
+    seen: Coverage,
     healed: bool,
 }
 
-/// How often what is rare happened.
+/// Counts of rare events, which show that the test exercises them.
 #[derive(Debug, Default)]
-struct Seen {
+struct Coverage {
     leaders: usize,
     joint: u64,
     settled: BTreeSet<BTreeSet<ServerId>>,
@@ -59,7 +59,7 @@ impl World {
             leaders: BTreeMap::new(),
             committed: BTreeMap::new(),
             tickets: 0,
-            seen: Seen::default(),
+            seen: Coverage::default(),
             healed: false,
         };
         for id in (1..=SERVERS).map(ServerId) {
@@ -69,7 +69,7 @@ impl World {
         world
     }
 
-    /// Three servers are a cluster; the others wait to be added.
+    /// Starts a server. Servers 1 to 3 form the initial cluster, and the others wait to be added.
     fn start(&mut self, id: ServerId) {
         let members = (1..=3).map(ServerId);
         let config = Config {
@@ -97,25 +97,25 @@ impl World {
         };
         let raft = Raft::new(config, self.disks[&id].clone()).unwrap();
         self.servers.insert(id, Some(raft));
-        self.carry_out(id);
+        self.process_ready(id);
     }
 
     fn random(&mut self, below: u64) -> u64 {
         self.rng.next_u64() % below
     }
 
-    fn anybody(&mut self) -> ServerId {
+    fn random_server(&mut self) -> ServerId {
         ServerId(1 + self.random(SERVERS))
     }
 
     fn act(&mut self, id: ServerId, act: impl FnOnce(&mut Raft)) {
         if let Some(raft) = self.servers.get_mut(&id).and_then(Option::as_mut) {
             act(raft);
-            self.carry_out(id);
+            self.process_ready(id);
         }
     }
 
-    fn carry_out(&mut self, id: ServerId) {
+    fn process_ready(&mut self, id: ServerId) {
         loop {
             let Some(raft) = self.servers.get_mut(&id).and_then(Option::as_mut) else {
                 return;
@@ -134,15 +134,15 @@ impl World {
                 raft.offer(to, meta);
             }
             for request in ready.chunks {
-                let piece = ChunkData {
+                let chunk = ChunkData {
                     data: vec![0; 10],
                     reached: request.from.is_empty().then(|| b"middle".to_vec()),
                     root: Root(1),
                 };
-                raft.chunk_read(&request, Some(piece));
+                raft.chunk_read(&request, Some(chunk));
             }
-            for piece in ready.stage {
-                raft.staged(piece.meta.index, piece.base, piece.reached);
+            for chunk in ready.stage {
+                raft.staged(chunk.meta.index, chunk.base, chunk.reached);
             }
             let disk = self.disks.get_mut(&id).unwrap();
             if let Some((meta, _)) = raft.installing().cloned() {
@@ -193,7 +193,7 @@ impl World {
         }
     }
 
-    /// A leader that may answer reads by itself knows everything that is committed anywhere.
+    /// Asserts that a leader holding a lease knows every entry that is committed anywhere.
     fn check_lease(&mut self, id: ServerId) {
         if let Some(raft) = &self.servers[&id]
             && raft.holds_lease()
@@ -227,10 +227,10 @@ impl World {
             self.deliver();
         }
         if !self.healed {
-            self.trouble();
+            self.inject_fault();
         }
         if self.random(4) == 0 {
-            let id = self.anybody();
+            let id = self.random_server();
             self.act(id, |raft| {
                 let proposed = raft.propose([7; 20].into()).unwrap();
                 assert!(!matches!(proposed, Proposed::Appended(0)));
@@ -242,7 +242,7 @@ impl World {
         if self.network.is_empty() {
             return;
         }
-        // Mostly the oldest, sometimes any.
+        // Usually deliver the oldest message, but sometimes a random one.
         let at = match self.random(5) {
             0 if !self.healed => self.random(self.network.len() as u64) as usize,
             _ => 0,
@@ -251,25 +251,25 @@ impl World {
             0 if !self.healed => self.network[at].clone(),
             _ => self.network.remove(at),
         };
-        let still = self
+        let is_paused = self
             .paused
             .get(&to)
             .is_some_and(|&until| until > self.now_ms);
         let lost = !self.healed && self.random(30) == 0;
-        if still || lost || self.cut.contains(&(from, to)) {
+        if is_paused || lost || self.cut.contains(&(from, to)) {
             return;
         }
         self.act(to, |raft| raft.receive(from, message).unwrap());
     }
 
-    fn trouble(&mut self) {
-        let id = self.anybody();
+    fn inject_fault(&mut self) {
+        let id = self.random_server();
         match self.random(250) {
             0..4 => {
                 self.servers.insert(id, None);
             }
             4..12 if self.servers[&id].is_none() => self.start(id),
-            // It has forgotten at once what it had heard.
+            // An immediate restart, which loses all volatile state.
             54..64 if self.servers[&id].is_some() => self.start(id),
             12..17 => self.partition(),
             17..22 => self.cut.clear(),
@@ -280,7 +280,7 @@ impl World {
             25..45 => self.change(id),
             45..50 => {
                 self.tickets += 1;
-                let (ticket, to) = (self.tickets, self.anybody());
+                let (ticket, to) = (self.tickets, self.random_server());
                 for leader in (1..=SERVERS).map(ServerId) {
                     let mut begun = false;
                     self.act(leader, |raft| {
@@ -295,7 +295,7 @@ impl World {
                     && raft.commit() > raft.first_index()
                     && raft.installing().is_none()
                 {
-                    // What is durable and committed is applied in this test.
+                    // This test applies every entry that is durable and committed.
                     let index = raft.commit().min(raft.last_index()) - 1;
                     let meta = SnapshotMeta {
                         index,
@@ -312,9 +312,9 @@ impl World {
         }
     }
 
-    /// Two sides, or links at random, or one server away.
+    /// Splits the servers into two sides, cuts random links, or isolates one server.
     fn partition(&mut self) {
-        let (kind, side, away) = (self.random(3), self.rng.next_u64(), self.anybody());
+        let (kind, side, away) = (self.random(3), self.rng.next_u64(), self.random_server());
         let pairs = (1..=SERVERS).flat_map(|from| (1..=SERVERS).map(move |to| (from, to)));
         for (from, to) in pairs {
             let apart = match kind {
@@ -331,7 +331,7 @@ impl World {
     fn change(&mut self, id: ServerId) {
         self.tickets += 1;
         let ticket = self.tickets;
-        let other = self.anybody();
+        let other = self.random_server();
         let address = None;
         let change = match self.random(5) {
             0 => Change::Remove { id },
@@ -361,8 +361,8 @@ impl World {
         }
     }
 
-    /// The membership that the leader of the highest term goes by, if it is settled and everybody in it has
-    /// committed what it has.
+    /// Returns the membership of the leader with the highest term, if it is not joint and all members have nearly
+    /// caught up.
     fn agreed(&self) -> Option<Membership> {
         let servers = self.servers.values().flatten();
         let leader = servers
@@ -371,7 +371,7 @@ impl World {
         let members = leader.members();
         let everyone = members.everyone();
         let all = everyone.iter().all(|id| {
-            let raft = self.servers[id].as_ref().expect("everybody runs");
+            let raft = self.servers[id].as_ref().expect("all servers are running");
             raft.members() == members && raft.commit() + 30 >= leader.last_index()
         });
         let own = leader.term_at(leader.commit()) == Some(leader.term());
@@ -379,7 +379,7 @@ impl World {
     }
 }
 
-/// Does to a disk what a batch asks for; true if entries were replaced.
+/// Writes a batch to the disk. Returns true if entries were overwritten.
 fn store(disk: &mut RecoveredLog, batch: Batch) -> bool {
     if let Some(base) = batch.mark {
         let keeps = disk.entries.iter().any(|e| (e.index, e.term) == base);
@@ -396,18 +396,18 @@ fn store(disk: &mut RecoveredLog, batch: Batch) -> bool {
     replaced
 }
 
-fn play(seed: u64) -> Seen {
+fn play(seed: u64) -> Coverage {
     let mut world = World::new(seed);
     for _ in 0..3_000 {
         world.step();
     }
     world.heal();
-    let mut patience = 3_000;
+    let mut steps_left = 3_000;
     while world.agreed().is_none() {
-        patience -= 1;
-        if patience == 0 {
+        steps_left -= 1;
+        if steps_left == 0 {
             let servers = world.servers.values().flatten();
-            let told: Vec<String> = servers
+            let states: Vec<String> = servers
                 .map(|raft| {
                     let (id, role, term) = (raft.id(), raft.role(), raft.term());
                     let (last, commit) = (raft.last_index(), raft.commit());
@@ -420,7 +420,7 @@ fn play(seed: u64) -> Seen {
                 .collect();
             panic!(
                 "seed {seed}: no agreement after healing:\n{}",
-                told.join("\n")
+                states.join("\n")
             );
         }
         world.step();
@@ -430,9 +430,9 @@ fn play(seed: u64) -> Seen {
 }
 
 #[test]
-fn members_change_under_faults_and_nothing_that_must_hold_breaks() {
+fn invariants_hold_while_membership_changes_under_faults() {
     let seeds = std::env::var("STRATA_SEEDS").map_or(20, |seeds| seeds.parse().expect("a number"));
-    let mut total = Seen::default();
+    let mut total = Coverage::default();
     for seed in 0..seeds {
         let seen = std::panic::catch_unwind(|| play(seed))
             .unwrap_or_else(|_| panic!("seed {seed} failed"));

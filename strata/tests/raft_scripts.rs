@@ -1,18 +1,30 @@
-//! The consensus core as stories: each file in `tests/raft` is a sequence of commands and what they lead to.
+//! Golden scripts for the Raft core. Each file in `tests/raft` is a sequence of commands and their expected output.
 //!
-//! A block is commands, then `---`, then the expected output, then an empty line. Commands:
-//! `cluster N` / `cluster N lease` (leases of 70 ms), `join nX` (a server that waits to be added), `tick nX T` (ticks of
-//! 10 ms), `elect nX` (tick until it asks for votes, then deliver), `deliver` (everything that is
-//! under way, and what follows from it), `cut nX` / `cut nX->nY`, `mend`, `lose` (drop what is under way), `again`
-//! (deliver what was delivered last once more), `propose nX TEXT`, `read nX ID`, `compact nX INDEX` (a checkpoint
-//! there, nothing trailing), `hold nX` / `store nX` (its disk stops answering, answers), `status`,
-//! `change nX add|learner|promote|remove nY` / `change nX replace nY nZ`, `transfer nX [nY]`, `members`, `pause nX MS`
-//! (its clock goes on without ticks), `crash nX`, `restart nX` / `restart nX losing INDEX` (with what it stored, but
-//! for the entries from there on), `append nX->nY term T after I@T I@T ... commit C` (a message from nowhere). A
-//! server that meets an impossible state says so and is gone.
+//! A block consists of commands, `---`, the expected output and an empty line. The commands are:
 //!
-//! `STRATA_SCRIPTS=write cargo test -p strata --test raft_scripts` writes what happens now into the files; read the
-//! difference before you keep it.
+//! - `cluster N [lease]`: start N servers, optionally with 70 ms leases.
+//! - `join nX`: start a server that waits to be added.
+//! - `tick nX T`: run T ticks of 10 ms.
+//! - `elect nX`: tick until the server requests votes, then deliver.
+//! - `deliver`: deliver all messages in flight, and those that they cause.
+//! - `cut nX`, `cut nX->nY`, `mend`: isolate a server, cut one link, heal all links.
+//! - `lose`: drop all messages in flight.
+//! - `again`: deliver the last delivered messages a second time.
+//! - `propose nX TEXT`, `read nX ID`: make a client request.
+//! - `compact nX INDEX`: take a checkpoint at INDEX and keep no trailing entries.
+//! - `hold nX`, `store nX`: stall the server's disk, and complete the stalled writes.
+//! - `status`, `members`: print each server's state or membership.
+//! - `change nX add|learner|promote|remove nY`, `change nX replace nY nZ`: change the membership.
+//! - `transfer nX [nY]`: transfer leadership.
+//! - `pause nX MS`: advance the server's clock without ticks.
+//! - `crash nX`, `restart nX [losing INDEX]`: crash a server, and restart it from its stored state, optionally without
+//!   the entries from INDEX on.
+//! - `append nX->nY term T after I@T I@T ... commit C`: inject a forged message.
+//!
+//! A server that reaches an impossible state prints the error and stops.
+//!
+//! `STRATA_SCRIPTS=write cargo test -p strata --test raft_scripts` rewrites the files with the current output. Review
+//! the diff before committing it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write;
@@ -26,24 +38,24 @@ use strata::types::{Entry, EntryKind, Index, Membership, Root, ServerId, Snapsho
 type Sent = (ServerId, ServerId, Message);
 
 #[derive(Default)]
-struct Stage {
+struct Cluster {
     servers: BTreeMap<ServerId, Raft>,
-    /// What each server has applied, as text.
+    /// The entries that each server has applied, as text.
     applied: BTreeMap<ServerId, BTreeMap<Index, String>>,
     network: VecDeque<Sent>,
     delivered: Vec<Sent>,
     cut: BTreeSet<(ServerId, ServerId)>,
-    /// Servers whose disk does not answer, and what it would write.
+    /// Servers whose disk is stalled, and their pending writes.
     held: BTreeMap<ServerId, Vec<Batch>>,
     disks: BTreeMap<ServerId, RecoveredLog>,
-    /// What each server's clock says.
+    /// Each server's clock.
     clocks: BTreeMap<ServerId, u64>,
     lease_ms: Option<u64>,
     tickets: u64,
     out: String,
 }
 
-impl Stage {
+impl Cluster {
     fn command(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
@@ -201,7 +213,7 @@ impl Stage {
         self.act(id, |_, _| Ok(()));
     }
 
-    /// What its command line says of the members is wrong by now, and must not matter.
+    /// Restarts a server with a wrong initial membership, which it must ignore because it has a log.
     fn restart(&mut self, id: ServerId, losing: Index) {
         let disk = self.disks.get_mut(&id).unwrap();
         disk.entries.retain(|entry| entry.index < losing);
@@ -217,16 +229,20 @@ impl Stage {
 
     fn change(&mut self, server: ServerId, what: &[&str]) {
         let change = match *what {
-            ["add", who] => Change::Add {
-                id: id(who),
-                address: Some(format!("{who}:1")),
+            ["add", server_name] => Change::Add {
+                id: id(server_name),
+                address: Some(format!("{server_name}:1")),
             },
-            ["learner", who] => Change::AddLearner {
-                id: id(who),
+            ["learner", server_name] => Change::AddLearner {
+                id: id(server_name),
                 address: None,
             },
-            ["promote", who] => Change::Promote { id: id(who) },
-            ["remove", who] => Change::Remove { id: id(who) },
+            ["promote", server_name] => Change::Promote {
+                id: id(server_name),
+            },
+            ["remove", server_name] => Change::Remove {
+                id: id(server_name),
+            },
             ["replace", remove, add] => Change::Replace {
                 remove: id(remove),
                 add: id(add),
@@ -251,7 +267,7 @@ impl Stage {
         }
     }
 
-    /// Lets a server do something, and carries out what follows from it.
+    /// Runs an action on a server and processes the resulting output.
     fn act(
         &mut self,
         id: ServerId,
@@ -260,14 +276,14 @@ impl Stage {
         let Some(raft) = self.servers.get_mut(&id) else {
             return;
         };
-        let outcome = act(raft, &mut self.out).and_then(|()| self.carry_out(id));
+        let outcome = act(raft, &mut self.out).and_then(|()| self.process_ready(id));
         if let Err(impossible) = outcome {
             writeln!(self.out, "{id} stops: {impossible}").unwrap();
             self.servers.remove(&id);
         }
     }
 
-    fn carry_out(&mut self, id: ServerId) -> Result<(), Impossible> {
+    fn process_ready(&mut self, id: ServerId) -> Result<(), Impossible> {
         loop {
             let raft = self.servers.get_mut(&id).unwrap();
             let ready = raft.ready();
@@ -307,21 +323,21 @@ impl Stage {
                 raft.offer(to, meta);
             }
             for request in ready.chunks {
-                // An image is three pieces of ten bytes: up to key a, up to key b, and the rest.
+                // A snapshot consists of three 10-byte chunks: up to key a, up to key b, and the rest.
                 let reached = match request.from.as_slice() {
                     b"" => Some(b"a".to_vec()),
                     b"a" => Some(b"b".to_vec()),
                     _ => None,
                 };
-                let piece = ChunkData {
+                let chunk = ChunkData {
                     data: vec![0; 10],
                     reached,
                     root: Root(7),
                 };
-                raft.chunk_read(&request, Some(piece));
+                raft.chunk_read(&request, Some(chunk));
             }
-            for piece in ready.stage {
-                raft.staged(piece.meta.index, piece.base, piece.reached);
+            for chunk in ready.stage {
+                raft.staged(chunk.meta.index, chunk.base, chunk.reached);
             }
             if let Some((meta, _)) = raft.installing().cloned() {
                 writeln!(self.out, "{id} installs {}", meta.index).unwrap();
@@ -360,7 +376,7 @@ impl Stage {
                 self.act(to, |raft, _| raft.receive(from, message));
             }
         }
-        panic!("messages without end");
+        panic!("the servers never stopped sending messages");
     }
 
     fn status(&mut self) {
@@ -388,7 +404,7 @@ fn config(id: ServerId, members: BTreeSet<ServerId>, lease_ms: Option<u64>) -> C
         members,
         election_ticks: 10,
         heartbeat_ticks: 2,
-        // Scripts count on the same number of ticks each time.
+        // Disables the adaptive election timeout, because scripts rely on fixed tick counts.
         patience_ticks: 10,
         cluster: None,
         lease_ms,
@@ -436,7 +452,7 @@ fn words(members: &Membership) -> String {
     text
 }
 
-/// Does to a disk what a batch asks for.
+/// Writes a batch to the disk.
 fn store(disk: &mut RecoveredLog, batch: Batch) {
     if let Some(base) = batch.mark {
         disk.entries.retain(|entry| entry.index > base.0);
@@ -558,25 +574,25 @@ fn text(key: &[u8]) -> String {
     String::from_utf8_lossy(key).into_owned()
 }
 
-/// Plays a script; returns it with the output of now.
+/// Runs a script and returns it with the actual output.
 fn play(script: &str) -> String {
-    let mut stage = Stage::default();
+    let mut world = Cluster::default();
     let mut now = String::new();
     for block in script.trim().split("\n\n") {
         let commands = block.split("\n---").next().unwrap_or_default();
         for line in commands.lines().filter(|line| !line.starts_with('#')) {
-            stage.command(line);
+            world.command(line);
         }
-        let out = std::mem::take(&mut stage.out);
+        let out = std::mem::take(&mut world.out);
         now += &format!("{commands}\n---\n{out}\n");
     }
     now
 }
 
 #[test]
-fn every_script_plays_as_written() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/raft");
-    let mut scripts: Vec<_> = std::fs::read_dir(folder)
+fn every_script_produces_its_expected_output() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/raft");
+    let mut scripts: Vec<_> = std::fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
@@ -593,9 +609,10 @@ fn every_script_plays_as_written() {
     }
 }
 
-/// A stored log that is marked begins anew there: what it held beyond would be lost, though this server had promised to keep it.
+/// A mark restarts the stored log at its index. That would drop later entries, which the server has already
+/// acknowledged.
 #[test]
-fn an_image_within_the_log_does_not_cut_what_is_stored_beyond_it() {
+fn a_snapshot_within_the_log_keeps_the_stored_entries_after_it() {
     let entries = (1..=5).map(|index| Entry {
         term: 1,
         index,
@@ -620,21 +637,21 @@ fn an_image_within_the_log_does_not_cut_what_is_stored_beyond_it() {
     }
 }
 
-/// A check of the quorum makes the leader forget who has answered. Looks that keep step with these checks must still find a
-/// successor, or a shard is never handed to its server.
+/// A quorum check resets which followers count as active. A caller that polls in step with these checks must still find
+/// a successor, or a shard would never move to its preferred leader.
 #[test]
-fn who_answers_could_take_over_at_every_tick_and_who_is_cut_off_soon_could_not() {
+fn a_responsive_follower_can_always_take_over_and_a_partitioned_one_cannot() {
     let after = |commands: &[&str], ticks: u32| {
-        let mut stage = Stage::default();
+        let mut world = Cluster::default();
         ["cluster 3", "elect n1"]
             .iter()
             .chain(commands)
-            .for_each(|line| stage.command(line));
+            .for_each(|line| world.command(line));
         for _ in 0..ticks {
-            stage.command("deliver");
-            stage.command("tick n1 1");
+            world.command("deliver");
+            world.command("tick n1 1");
         }
-        let leader = stage.servers.get_mut(&ServerId(1)).unwrap();
+        let leader = world.servers.get_mut(&ServerId(1)).unwrap();
         (
             leader.could_lead(ServerId(2)),
             leader.transfer(1, None).ok(),

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Hdfs {
     pub url: String,
@@ -18,11 +18,11 @@ pub struct Hdfs {
 }
 
 impl Hdfs {
-    /// `None`: it is not installed, which was said.
+    /// Starts HDFS. Returns `None`, after reporting the skip, if it is not installed.
     pub fn start() -> Option<Self> {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
         let jars = here.join("../target/hdfs");
-        // Running a source file takes the compiler too.
+        // Running a Java source file also needs the compiler.
         if !has(&["java", "javac"]) {
             return None;
         }
@@ -32,7 +32,7 @@ impl Hdfs {
         }
         let dir = tempfile::tempdir().unwrap();
         let addresses = [(); 4].map(|()| free_address());
-        let said = File::create(dir.path().join("said")).unwrap();
+        let message = File::create(dir.path().join("said")).unwrap();
         let child = Command::new("java")
             .args([
                 "-Xmx512m",
@@ -47,8 +47,8 @@ impl Hdfs {
             .env("HADOOP_USER_NAME", "strata")
             .current_dir(&dir)
             .stdin(Stdio::piped())
-            .stdout(said.try_clone().unwrap())
-            .stderr(said)
+            .stdout(message.try_clone().unwrap())
+            .stderr(message)
             .spawn()
             .expect("java");
         let url = format!("webhdfs://{},{}/backup/strata", addresses[1], addresses[3]);
@@ -69,14 +69,17 @@ impl Hdfs {
     }
 
     fn await_ready(&mut self) {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let runs = self.child.try_wait().unwrap().is_none();
-            let said = fs::read_to_string(self.dir.path().join("said")).unwrap();
-            if said.lines().filter(|line| *line == "ready").count() > self.orders {
+            let message = fs::read_to_string(self.dir.path().join("said")).unwrap();
+            if message.lines().filter(|line| *line == "ready").count() > self.orders {
                 return;
             }
-            assert!(runs && Instant::now() < end, "HDFS is not ready:\n{said}");
+            assert!(
+                runs && Instant::now() < end,
+                "HDFS is not ready:\n{message}"
+            );
             std::thread::sleep(Duration::from_millis(100));
         }
     }
@@ -84,7 +87,7 @@ impl Hdfs {
 
 impl Drop for Hdfs {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 pub fn strata(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_strata"));
@@ -65,57 +65,60 @@ impl Server {
         Self { child, client, log }
     }
 
-    /// The body of an answer of status 200.
-    pub fn ask(&self, head: &str, body: &str) -> Option<String> {
+    /// Sends a request and returns the response body if the status is 200.
+    pub fn request(&self, head: &str, body: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.client).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).ok()?;
+        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
         let length = body.len();
         let request = format!(
             "{head} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
         );
         stream.write_all(request.as_bytes()).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        let body = answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).ok()?;
+        let body = response
             .strip_prefix("HTTP/1.1 200")?
             .split_once("\r\n\r\n")?
             .1;
         Some(body.to_owned())
     }
 
-    /// Asks until the answer has status 200.
-    pub fn insist(&self, head: &str, body: Value) -> Value {
-        let answer = until(&format!("{head} {body}"), || {
-            self.ask(head, &body.to_string())
+    /// Retries a request until the status is 200.
+    pub fn request_until_ok(&self, head: &str, body: Value) -> Value {
+        let response = until(&format!("{head} {body}"), || {
+            self.request(head, &body.to_string())
         });
-        serde_json::from_str(&answer).unwrap()
+        serde_json::from_str(&response).unwrap()
     }
 
     pub fn status(&self) -> Value {
-        serde_json::from_str(&until("there is a status", || self.ask("GET /status", ""))).unwrap()
+        serde_json::from_str(&until("there is a status", || {
+            self.request("GET /status", "")
+        }))
+        .unwrap()
     }
 
     pub fn put(&self, key: &str) {
         let body = format!(r#"{{"op":"put","key":"{key}","value":"kept"}}"#);
-        until("the put is answered", || self.ask("POST /v1/kv", &body));
+        until("the put succeeds", || self.request("POST /v1/kv", &body));
     }
 
     pub fn get(&self, key: &str) -> Option<String> {
         let body = format!(r#"{{"op":"get","key":"{key}"}}"#);
-        let answer = until("the get is answered", || self.ask("POST /v1/kv", &body));
-        let answer: Value = serde_json::from_str(&answer).unwrap();
-        answer["value"].as_str().map(str::to_owned)
+        let response = until("the get succeeds", || self.request("POST /v1/kv", &body));
+        let response: Value = serde_json::from_str(&response).unwrap();
+        response["value"].as_str().map(str::to_owned)
     }
 
-    /// The name of its cluster, as soon as it has one.
+    /// Waits for the cluster ID and returns it.
     pub fn cluster(&self) -> String {
-        until("the cluster has a name", || {
-            let status: Value = serde_json::from_str(&self.ask("GET /status", "")?).ok()?;
+        until("the cluster has an ID", || {
+            let status: Value = serde_json::from_str(&self.request("GET /status", "")?).ok()?;
             status["cluster"].as_str().map(str::to_owned)
         })
     }
 
-    pub fn says(&self, text: &str) {
+    pub fn await_log(&self, text: &str) {
         until(text, || {
             let log = fs::read_to_string(&self.log).ok()?;
             log.contains(text).then_some(())
@@ -125,7 +128,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
@@ -139,12 +142,12 @@ impl Drop for Server {
 }
 
 pub fn until<T>(what: &str, condition: impl Fn() -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         if let Some(met) = condition() {
             return met;
         }
-        assert!(Instant::now() < end, "in vain: {what}");
+        assert!(Instant::now() < end, "timed out waiting for: {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

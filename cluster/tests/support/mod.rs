@@ -1,4 +1,4 @@
-//! Real servers on loopback, and requests as text.
+//! Test support: real servers on loopback, and a minimal HTTP client.
 
 mod ports;
 
@@ -9,21 +9,21 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long anything may take that must happen.
+/// Timeout for anything that is expected to happen.
 pub const LIMIT: Duration = Duration::from_secs(30);
 
-/// Where a server listens and what it is started with; it runs while `child` is there.
+/// A server's address and arguments. It is running while `child` is set.
 pub struct Server {
     pub addr: SocketAddr,
     args: Vec<String>,
-    /// Files that it may have open.
+    /// The limit on open files, if any.
     files: Option<u64>,
     child: Option<Child>,
     pub data: tempfile::TempDir,
 }
 
 impl Server {
-    /// Servers that know each other, each with a folder of its own. None runs yet.
+    /// Configures a cluster in which each server has its own data directory. No server is started.
     pub fn cluster(count: usize, files: Option<u64>, args: &[&str]) -> Vec<Self> {
         let addresses: Vec<_> = (0..count)
             .map(|_| (free_address(), free_address()))
@@ -39,7 +39,7 @@ impl Server {
             all.extend(["--client-listen".to_owned(), client.to_string()]);
             all.extend(["--peer-listen".to_owned(), peer.to_string()]);
             all.extend(["--peers".to_owned(), peers.join(",")]);
-            // It ends with this test, however that ends.
+            // Make the server exit with this test, however the test ends.
             all.push("--exit-with-stdin".to_owned());
             all.extend(args.iter().map(|arg| (*arg).to_owned()));
             Self {
@@ -53,7 +53,7 @@ impl Server {
         (1..).zip(&addresses).map(server).collect()
     }
 
-    /// One that is alone and takes requests.
+    /// Starts a single-node cluster and waits until it accepts writes.
     pub fn alone(files: Option<u64>, args: &[&str]) -> Self {
         let mut server = Self::cluster(1, files, args).remove(0);
         server.start();
@@ -86,35 +86,35 @@ impl Server {
         self.child = Some(command.spawn().unwrap());
     }
 
-    /// Starts with another argument from now on.
+    /// Replaces an argument for later starts.
     pub fn change(&mut self, from: &str, to: &str) {
         let arg = self.args.iter_mut().find(|arg| *arg == from).unwrap();
         *arg = to.to_owned();
     }
 
-    /// What it said.
+    /// Returns the path of the server's log.
     pub fn log(&self) -> std::path::PathBuf {
         self.data.path().with_extension("log")
     }
 
-    /// Takes writes.
+    /// Waits until the server accepts writes.
     pub fn await_ready(&self) {
         let put = json!({"op": "put", "key": "ready", "value": "yes"});
-        await_true("the server takes writes", || {
+        await_true("the server accepts writes", || {
             matches!(self.try_post("/v1/kv", &put.to_string()), Some((200, _)))
         });
     }
 
-    /// Ends it without a word.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended by itself.
+            // It may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 
-    /// Lets it end in order.
+    /// Stops the server gracefully.
     pub fn stop(&mut self) {
         if let Some(mut child) = self.child.take() {
             drop(child.stdin.take());
@@ -133,7 +133,7 @@ impl Server {
     }
 
     pub fn post(&self, path: &str, body: &str) -> (u16, Value) {
-        self.try_post(path, body).expect("an answer")
+        self.try_post(path, body).expect("a response")
     }
 
     pub fn kv(&self, body: Value) -> (u16, Value) {
@@ -145,7 +145,7 @@ impl Server {
         Some(exchange(stream, "GET", "/status", b"")?.1)
     }
 
-    /// A number of `/metrics`.
+    /// Returns the value of a metric from `/metrics`.
     pub fn metric(&self, name: &str) -> f64 {
         let stream = TcpStream::connect(self.addr).unwrap();
         let (_, text) = exchange_text(stream, "GET", "/metrics", b"").unwrap();
@@ -162,13 +162,13 @@ impl Drop for Server {
         self.kill();
         if std::thread::panicking() {
             let log = std::fs::read_to_string(self.log()).unwrap_or_default();
-            eprintln!("{} said:\n{log}", self.addr);
+            eprintln!("{} logged:\n{log}", self.addr);
         }
         let _ = std::fs::remove_file(self.log());
     }
 }
 
-/// Looks again and again.
+/// Polls until the condition holds, and panics on timeout.
 pub fn await_true(what: &str, mut holds: impl FnMut() -> bool) {
     let end = Instant::now() + LIMIT;
     while !holds() {
@@ -177,7 +177,7 @@ pub fn await_true(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// One request on a connection of its own.
+/// Sends one request on the given connection and returns the status and JSON body.
 pub fn exchange(stream: TcpStream, method: &str, path: &str, body: &[u8]) -> Option<(u16, Value)> {
     let (status, text) = exchange_text(stream, method, path, body)?;
     Some((status, serde_json::from_str(&text).ok()?))
@@ -197,7 +197,7 @@ fn exchange_text(
         body.len()
     );
     stream.write_all(head.as_bytes()).ok()?;
-    // A body that is too large may be refused before it was sent.
+    // An oversized body may be rejected before it is fully sent.
     let _ = stream.write_all(body);
     let mut reader = BufReader::new(stream);
     let mut line = String::new();
@@ -215,7 +215,7 @@ fn exchange_text(
             length = value.parse().ok()?;
         }
     }
-    let mut answer = vec![0; length];
-    reader.read_exact(&mut answer).ok()?;
-    Some((status, String::from_utf8(answer).ok()?))
+    let mut response = vec![0; length];
+    reader.read_exact(&mut response).ok()?;
+    Some((status, String::from_utf8(response).ok()?))
 }

@@ -279,7 +279,7 @@ fn the_strata_subcommand_behaves_like_the_strata_program() {
     let (code, _, stderr) = place.run(&["strata", "verify", "--data", "nowhere"]);
     assert_eq!(
         (code, stderr.as_str()),
-        (1, "strata: nowhere: no such folder\n")
+        (1, "strata: nowhere: no such directory\n")
     );
     let (code, _, stderr) = place.run(&["strata", "serve", "--id", "0"]);
     assert!(code == 254 && stderr.contains("--data"), "{code}: {stderr}");

@@ -1,31 +1,31 @@
-//! How large requests and answers may be. Each limit has its reason; all are documented in `docs/strata/api.md`.
+//! Size limits for requests and responses. All are documented in `docs/strata/api.md`.
 
 use super::{Condition, KvOp, Step, Transaction};
 use std::fmt::Display;
 
-/// Bytes of a request's body: a value in its longest JSON form would need more, two plain ones fit.
+/// Maximum bytes of a request body. Two maximal unescaped values fit, but a heavily escaped one may not.
 pub const MAX_BODY: usize = 2 << 20;
-/// Bytes of a key: several of them fit into a block of a checkpoint, and an index of blocks stays small.
+/// Maximum bytes of a key, so that several fit in a checkpoint block and the block index stays small.
 pub const MAX_KEY: usize = 4 << 10;
-/// Bytes of a value in a request: an entry of the log stays small enough to travel between heartbeats.
+/// Maximum bytes of a value in a request, so that a log entry can be sent between two heartbeats.
 pub const MAX_VALUE: usize = 1 << 20;
-/// Bytes that a value may grow to by `append`: it stands in one page, and travels in one piece.
+/// Maximum bytes that a value can reach through `append`. A value is stored in one page and sent in one chunk.
 pub const MAX_STORED: usize = 16 << 20;
-/// Steps, and conditions, of a transaction: one entry of the log must not hold up the others.
+/// Maximum number of steps, and of conditions, in a transaction, so that one log entry does not delay the others.
 pub const MAX_STEPS: usize = 128;
-/// Entries of a scan.
+/// Maximum number of entries in a scan.
 pub const MAX_SCAN: u64 = 1_000;
-/// Entries of a scan that names no limit.
+/// Default number of entries in a scan.
 pub const DEFAULT_SCAN: u64 = 100;
-/// Bytes of values that a transaction that writes may read, as its answer is remembered for its session.
+/// Maximum bytes of values that a writing transaction may read, because its response is stored in its session.
 pub const MAX_READ: usize = 64 << 10;
-/// Bytes of keys and values of a scan, and of the values of a transaction that only reads. A scan stops there, after
-/// one entry at the least.
+/// Maximum bytes of keys and values in a scan, or of values in a read-only transaction. A scan stops at this limit but
+/// returns at least one entry.
 pub const MAX_ANSWER: usize = 2 << 20;
-/// Requests that may wait for the replica.
+/// Maximum number of requests waiting for the replica.
 pub const MAX_WAITING: u64 = 20_000;
 
-/// A field that exceeds its limit, by its path in the request.
+/// A field that exceeds its limit, identified by its path in the request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("field `{field}` has {found} {unit}, {limit} are allowed")]
 pub struct TooLarge {
@@ -35,7 +35,7 @@ pub struct TooLarge {
     pub unit: &'static str,
 }
 
-/// Refuses an operation that is too large to be taken.
+/// Checks an operation against the size limits.
 pub fn check(op: &KvOp) -> Result<(), TooLarge> {
     match op {
         KvOp::Get { key } | KvOp::Delete { key } | KvOp::Add { key, .. } => {
@@ -56,9 +56,9 @@ pub fn check(op: &KvOp) -> Result<(), TooLarge> {
             within("limit", scan.limit, MAX_SCAN, "entries")
         }
         KvOp::Txn(Transaction { conditions, steps }) => {
-            let most = MAX_STEPS as u64;
-            within("if", conditions.len() as u64, most, "conditions")?;
-            within("steps", steps.len() as u64, most, "steps")?;
+            let max_steps = MAX_STEPS as u64;
+            within("if", conditions.len() as u64, max_steps, "conditions")?;
+            within("steps", steps.len() as u64, max_steps, "steps")?;
             for (at, condition) in conditions.iter().enumerate() {
                 text(format_args!("if[{at}].key"), condition.key(), MAX_KEY)?;
                 if let Condition::Is { value, .. } = condition {
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_limit_can_be_reached_and_who_exceeds_it_is_named() {
+    fn each_limit_can_be_reached_and_the_field_that_exceeds_it_is_named() {
         let get = |bytes: usize| KvOp::Get {
             key: "k".repeat(bytes),
         };
@@ -154,7 +154,7 @@ mod tests {
                 steps: vec![Step::Get { key: "k".into() }],
             })
         };
-        for (reached, exceeded, said) in [
+        for (reached, exceeded, message) in [
             (
                 get(MAX_KEY),
                 get(MAX_KEY + 1),
@@ -197,7 +197,7 @@ mod tests {
             ),
         ] {
             assert_eq!(check(&reached), Ok(()));
-            assert_eq!(check(&exceeded).unwrap_err().to_string(), said);
+            assert_eq!(check(&exceeded).unwrap_err().to_string(), message);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What clients may ask for, and how its JSON is read: a field that is unknown, or that does not belong to the
-//! operation, is refused by name, as a misspelt one would otherwise change what is asked for.
+//! Client requests and their JSON encoding. A field that is unknown or does not belong to the operation is an error,
+//! because a misspelt field would otherwise silently change the request.
 
 use super::limits;
 use crate::machine::ChannelOp;
@@ -12,13 +12,14 @@ use serde::{Deserialize, Serialize};
 pub struct Request {
     #[serde(flatten)]
     pub op: KvOp,
-    /// Makes a write exactly-once: a repeated pair is answered from memory and not applied again.
+    /// Makes a write exactly-once: a repeated client and sequence number returns the recorded response without applying
+    /// it again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<Session>,
-    /// For what only reads: the answer may come from this server's state, however old.
+    /// Allows a read-only request to be served from this server's state, however stale.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
-    /// Give up after this time; the server's own limit is 5,000.
+    /// The request's timeout. The server caps it at 5,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
 }
@@ -36,7 +37,7 @@ pub enum KvOp {
     Delete {
         key: String,
     },
-    /// Sets `key` to `to` if it holds `from` (`null`: is absent).
+    /// Sets `key` to `to` if it holds `from`. A `from` of `null` requires the key to be absent.
     Cas {
         key: String,
         from: Option<String>,
@@ -47,43 +48,43 @@ pub enum KvOp {
         key: String,
         value: String,
     },
-    /// Adds to the decimal number that the value is; an absent one counts as 0. Answers the sum.
+    /// Adds to a decimal value and returns the sum. An absent key counts as 0.
     Add {
         key: String,
         amount: i64,
     },
     Scan(Scan),
     Txn(Transaction),
-    /// Opens a session. Answers its number.
+    /// Opens a session and returns its ID.
     Register,
-    /// Takes an amount from the number that `from` holds and gives it to `to`, which may be in another shard and has it a little
-    /// later. Answers what `from` still holds.
+    /// Moves an amount from the number in `from` to the one in `to`, and returns the remaining balance of `from`. If
+    /// `to` is in another shard, it is credited slightly later.
     Transfer {
         from: String,
         to: String,
         amount: i64,
-        /// Where `to` is.
+        /// The shard of `to`.
         #[serde(skip)]
         shard: ShardId,
     },
-    /// What shards tell each other. No client's.
+    /// An internal operation between shards. Clients cannot send it.
     #[serde(skip)]
     Channel(ChannelOp),
 }
 
-/// The keys from `from` on, before `to`, in the order of their bytes, with their values.
+/// A range read of the keys from `from` (inclusive) to `to` (exclusive), in byte order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Scan {
     pub from: String,
-    /// `null`: to the last key.
+    /// `null` means unbounded.
     pub to: Option<String>,
     pub limit: u64,
 }
 
-/// Steps that take effect at one moment, one after the other, or not at all.
+/// A sequence of steps that take effect atomically or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Transaction {
-    /// All must hold before the first step, or nothing is done.
+    /// Conditions that must all hold before the first step. Otherwise the transaction has no effect.
     #[serde(rename = "if", skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     pub steps: Vec<Step>,
@@ -92,13 +93,13 @@ pub struct Transaction {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "ConditionFields", into = "ConditionFields")]
 pub enum Condition {
-    /// The key holds this value (`null`: is absent).
+    /// The key holds this value, or is absent if the value is `null`.
     Is { key: String, value: Option<String> },
-    /// The key holds a decimal number, or nothing, which counts as 0, and it is not less.
+    /// The key holds a decimal number of at least `amount`. An absent key counts as 0.
     AtLeast { key: String, amount: i64 },
 }
 
-/// As the operation of the same name.
+/// A transaction step, which behaves like the operation of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Step {
@@ -109,7 +110,7 @@ pub enum Step {
     Add { key: String, amount: i64 },
 }
 
-/// Identifies one request of one client; `sequence` grows by the client's own count, from 1.
+/// Identifies one request of one client. The client numbers its requests, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "SessionFields", into = "SessionFields")]
 pub struct Session {
@@ -117,19 +118,20 @@ pub struct Session {
     pub sequence: u64,
 }
 
-/// Who a client is, and so for how long its last request is remembered.
+/// Identifies a client. The kind of ID determines what happens after its session expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ClientId {
-    /// A number that it chose for itself: one that is not remembered any more may be new.
+    /// An ID chosen by the client. Once it has expired, it may be mistaken for a new client.
     Chosen(u64),
-    /// A number that the cluster gave to it, and to nobody else ([`KvOp::Register`]).
+    /// A unique ID assigned by the cluster ([`KvOp::Register`]).
     Registered(u64),
-    /// One that it chose, in a log of version 2 or before. Such a command is applied as it was then, on every server.
+    /// An ID chosen by the client, in a log of version 2 or earlier. Every server applies such commands with the rules
+    /// of that version.
     Forgettable(u64),
 }
 
 impl KvOp {
-    /// Whether it changes nothing, so that it needs no entry of the log.
+    /// Returns whether the operation changes nothing and therefore needs no log entry.
     pub fn is_read_only(&self) -> bool {
         match self {
             KvOp::Get { .. } | KvOp::Scan(_) => true,
@@ -138,7 +140,7 @@ impl KvOp {
         }
     }
 
-    /// The keys that decide whose the operation is.
+    /// Returns the keys that determine the operation's shard.
     pub fn keys(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         match self {
             KvOp::Get { key }
@@ -147,7 +149,7 @@ impl KvOp {
             | KvOp::Cas { key, .. }
             | KvOp::Append { key, .. }
             | KvOp::Add { key, .. }
-            // What goes to another shard is on its way when the transfer is done.
+            // A transfer belongs to the shard of its source. The credit is sent to the other shard afterwards.
             | KvOp::Transfer { from: key, .. } => Box::new(std::iter::once(key.as_str())),
             KvOp::Scan(scan) => Box::new(std::iter::once(scan.from.as_str())),
             KvOp::Txn(Transaction { conditions, steps }) => {
@@ -225,12 +227,12 @@ pub enum OpName {
 }
 
 impl Request {
-    /// Reads a request that names its operation.
+    /// Parses a request whose body names the operation.
     pub fn read(body: &[u8]) -> Result<Self, RequestError> {
         serde_json::from_slice::<Fields>(body)?.try_into()
     }
 
-    /// Reads a request from a path that names the operation, so that the body need not.
+    /// Parses a request whose URL path names the operation, so that the body need not.
     pub fn read_as(name: OpName, body: &[u8]) -> Result<Self, RequestError> {
         let mut fields: Fields = serde_json::from_slice(body)?;
         match fields.op.replace(name) {
@@ -251,15 +253,15 @@ pub enum RequestError {
     Superfluous { field: &'static str, op: OpName },
     #[error("field `op` is {other:?} on the path of {path:?}")]
     OtherOp { path: OpName, other: OpName },
-    #[error("field `amount`: a transfer is of 1 at the least")]
+    #[error("field `amount`: a transfer must be at least 1")]
     Amount,
     #[error("field `steps` is empty")]
     NoSteps,
-    #[error("field `stale` is for operations that only read")]
+    #[error("field `stale` is only for read-only operations")]
     StaleWrite,
     #[error("session: expected one of the fields `client`, `registered`")]
     Session,
-    #[error("session: the requests of a registered one are counted from 1")]
+    #[error("session: the requests of a registered session are counted from 1")]
     SequenceZero,
     #[error("condition on key {key:?}: expected one of the fields `is`, `at_least`")]
     Condition { key: String },
@@ -317,7 +319,7 @@ impl TryFrom<Fields> for Request {
 }
 
 impl Fields {
-    /// Takes the fields of this operation.
+    /// Removes the fields of the named operation and builds it from them.
     fn take_op(&mut self, name: OpName) -> Result<KvOp, RequestError> {
         Ok(match name {
             OpName::Get => KvOp::Get { key: self.key()? },
@@ -430,7 +432,7 @@ struct ConditionFields {
     at_least: Option<i64>,
 }
 
-/// Tells `null` from a field that is not there.
+/// Distinguishes `null` from an absent field.
 fn present<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Option<String>>, D::Error> {
@@ -469,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn requests_round_trip_through_json() {
         for text in [
             r#"{"op":"get","key":"a","stale":true}"#,
             r#"{"op":"put","key":"a","value":"1","session":{"client":1,"sequence":2}}"#,

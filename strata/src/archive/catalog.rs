@@ -1,4 +1,4 @@
-//! The clusters of an archive, each by itself: one that is damaged hides no other.
+//! Finds the clusters in an archive. Each is read separately, so a damaged one does not hide the others.
 
 use super::entries::Entries;
 use super::layout::Shard;
@@ -9,27 +9,27 @@ use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result};
 use crate::offline::Point;
 use crate::types::ClusterId;
 
-/// See the module.
+/// The clusters in an archive.
 #[derive(Default)]
 pub struct Catalog {
-    /// Each with the newest sound manifest of its first shard; the one that was archived last comes last.
+    /// The readable clusters, each with the newest valid manifest of its first shard, most recently archived last.
     pub clusters: Vec<(ClusterId, Manifest)>,
     pub unreadable: Vec<Unreadable>,
-    /// Those whose manifests the storage did not give, and why.
+    /// The clusters whose manifests could not be fetched, with the error.
     pub not_reached: Vec<(ClusterId, String)>,
 }
 
-/// A cluster of which nothing can be restored.
+/// A cluster that cannot be restored at all.
 #[derive(Debug, thiserror::Error)]
 #[error("cluster {cluster} can't be restored: {why}")]
 pub struct Unreadable {
     pub cluster: ClusterId,
     pub why: String,
-    /// When it archived last, if its log tells.
+    /// When the cluster last archived something, if its log is readable.
     time_ms: Option<u64>,
 }
 
-/// The clusters of which a sound manifest was read, as in [`Catalog`].
+/// Returns the clusters that have a valid manifest, as in [`Catalog`].
 pub fn clusters(objects: &dyn Objects) -> Result<Vec<(ClusterId, Manifest)>> {
     Ok(Catalog::read(objects)?.clusters)
 }
@@ -37,19 +37,19 @@ pub fn clusters(objects: &dyn Objects) -> Result<Vec<(ClusterId, Manifest)>> {
 impl Catalog {
     pub fn read(objects: &dyn Objects) -> Result<Self> {
         let mut found = Self::default();
-        for folder in objects.folders("")? {
-            let Ok(cluster) = u64::from_str_radix(&folder, 16).map(ClusterId) else {
+        for directory in objects.folders("")? {
+            let Ok(cluster) = u64::from_str_radix(&directory, 16).map(ClusterId) else {
                 continue;
             };
             let shard = Shard::of(cluster, FIRST_SHARD);
-            let Manifests { sound, damaged, .. } = match Manifests::read(objects, &shard) {
+            let Manifests { valid, damaged, .. } = match Manifests::read(objects, &shard) {
                 Ok(manifests) => manifests,
                 Err(error) => {
                     found.not_reached.push((cluster, error.to_string()));
                     continue;
                 }
             };
-            if let Some(manifest) = sound {
+            if let Some(manifest) = valid {
                 found.clusters.push((cluster, manifest));
                 continue;
             }
@@ -78,7 +78,7 @@ impl Catalog {
         self.clusters.is_empty() && self.unreadable.is_empty() && self.not_reached.is_empty()
     }
 
-    /// Where the newest cluster was restored and has nothing to give yet, the one before it has what is left.
+    /// Suggests the previous cluster if the newest one was itself restored and has not archived a usable state yet.
     pub(super) fn or_earlier(&self, wanted: &Wanted, error: ArchiveError) -> ArchiveError {
         match (error, &self.clusters[..]) {
             (ArchiveError::Refused(what), [.., (earlier, _), (newest, manifest)])
@@ -113,8 +113,8 @@ impl Catalog {
             ),
             Which::Only if self.clusters.len() > 1 => {
                 return Err(ArchiveError::Refused(format!(
-                    "there are several clusters, the one that was archived last is the last of these: {names}; name one of them \
-                     with --cluster, or `newest`"
+                    "there are several clusters (most recently archived last): {names}; choose one \
+                     with --cluster ID or --cluster newest"
                 )));
             }
             Which::Only | Which::Newest => {
@@ -135,7 +135,7 @@ impl Catalog {
             (None, Some(unreadable)) => Err(ArchiveError::Refused(unreadable.to_string())),
             (None, None) if names.is_empty() => Err(ArchiveError::Refused(NONE.into())),
             (None, None) => Err(ArchiveError::Refused(format!(
-                "there is no such cluster; there is: {names}"
+                "there is no such cluster; the archive has: {names}"
             ))),
         }
     }

@@ -1,12 +1,12 @@
-//! The bytes of an archived piece of the log.
+//! The format of an archived log chunk.
 //!
 //! ```text
 //! "STRATARC" | version u32 | lineage u64 | time ms u64 | first index u64 | entries u32
 //! entry   term u64 | kind u8: 1 noop, 2 command, 6 membership | length u32 | data
-//! crc32c u32 of all before it
+//! crc32c u32 of all preceding bytes
 //! ```
-//! All numbers are little-endian. The time is when the piece was archived, in milliseconds since 1970: its entries are at
-//! most as much older as the archive was behind.
+//! All numbers are little-endian. The time is the Unix time in milliseconds at which the chunk was archived. Its
+//! entries are older by at most the archive's lag.
 
 use super::{ArchiveError, Result};
 use crate::types::{Entry, EntryKind, Index, Lineage};
@@ -16,10 +16,10 @@ use bytes::{Buf, BufMut, Bytes};
 const MAGIC: &[u8; 8] = b"STRATARC";
 pub(super) const VERSION: u32 = 1;
 const HEADER: usize = 40;
-/// Bytes that an entry takes besides its data.
+/// Bytes that an entry occupies in addition to its data.
 const ENTRY: usize = 13;
 
-/// See the module.
+/// The contents of an archived log chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entries {
     pub lineage: Lineage,
@@ -57,17 +57,17 @@ impl Entries {
         let (first, count): (Index, _) = (rest.get_u64_le(), rest.get_u32_le());
         let mut entries = Vec::new();
         for index in first..first + u64::from(count) {
-            let cut = || corrupt("an entry reaches over the end");
+            let cut = || corrupt("an entry is truncated");
             let (mut head, after) = rest.split_at_checked(ENTRY).ok_or_else(cut)?;
             let (term, kind) = (head.get_u64_le(), head.get_u8());
             let data = after.split_at_checked(head.get_u32_le() as usize);
             let data = data.ok_or_else(cut)?;
             rest = data.1;
-            let unknown = || corrupt(&format!("no kind of entry is {kind}"));
+            let unknown = || corrupt(&format!("unknown entry kind {kind}"));
             entries.push(Entry {
                 term,
                 index,
-                kind: EntryKind::of_code(kind).ok_or_else(unknown)?,
+                kind: EntryKind::from_code(kind).ok_or_else(unknown)?,
                 data: data.0.into(),
             });
         }
@@ -77,18 +77,18 @@ impl Entries {
                 time_ms,
                 entries,
             }),
-            _ => Err(corrupt("there is more than its entries")),
+            _ => Err(corrupt("unexpected bytes after the last entry")),
         }
     }
 }
 
-/// Ends an object with its checksum.
+/// Appends the checksum to an object.
 pub(super) fn seal(mut out: Vec<u8>) -> Bytes {
     out.put_u32_le(crc32c::crc32c(&out));
     out.into()
 }
 
-/// What stands between version and checksum of a sound object, whose header has so many bytes.
+/// Verifies an object with a `header`-byte header, and returns the bytes between its version and its checksum.
 pub(super) fn unseal<'a>(
     object: &str,
     bytes: &'a [u8],
@@ -97,7 +97,7 @@ pub(super) fn unseal<'a>(
 ) -> Result<&'a [u8]> {
     let corrupt = |what: &str| ArchiveError::corrupt(object, what);
     if bytes.len() < header + 4 || &bytes[..8] != magic {
-        return Err(corrupt("no piece of a log"));
+        return Err(corrupt("not a log chunk"));
     }
     let (body, mut crc) = bytes.split_at(bytes.len() - 4);
     if crc32c::crc32c(body) != crc.get_u32_le() {
@@ -113,14 +113,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_come_back_as_they_were_and_no_flipped_bit_goes_unnoticed() {
+    fn entries_round_trip_and_every_flipped_bit_is_detected() {
         let entry = |index, kind, data: &[u8]| Entry {
             term: 3,
             index,
             kind,
             data: data.into(),
         };
-        let piece = Entries {
+        let chunk = Entries {
             lineage: Lineage(5),
             time_ms: 1_700_000_000_000,
             entries: vec![
@@ -129,8 +129,8 @@ mod tests {
                 entry(9, EntryKind::Config, b"x"),
             ],
         };
-        let bytes = piece.encode();
-        assert_eq!(Entries::decode("piece", &bytes).unwrap(), piece);
+        let bytes = chunk.encode();
+        assert_eq!(Entries::decode("piece", &bytes).unwrap(), chunk);
         for at in 0..bytes.len() {
             let mut broken = bytes.to_vec();
             broken[at] ^= 4;

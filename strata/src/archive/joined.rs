@@ -1,12 +1,12 @@
-//! Pieces of the log are joined as they age, so that no folder grows without end and none that is large is listed often.
+//! Merges old log chunks into larger objects, so that directories stay bounded and large ones are rarely listed.
 //!
 //! ```text
 //! "STRATJOI" | version u32
-//! piece   term u64 | snapshot u64 | length u32 | its bytes, as in `entries`
-//! crc32c u32 of all before it
+//! chunk   term u64 | snapshot u64 | length u32 | the chunk, as in `entries`
+//! crc32c u32 of all preceding bytes
 //! ```
-//! Each piece keeps its time and its snapshot. The joined object is there before its pieces go, and has no gap. Pieces after the
-//! newest checkpoint stay as they are: a new leader looks at no others.
+//! Each chunk keeps its time and its snapshot number. A merged object has no gaps, and is written before its chunks are
+//! removed. Chunks after the newest checkpoint are not merged, because a new leader only looks at unmerged ones.
 
 use super::entries::{Entries, VERSION, seal, unseal};
 use super::layout::{self, LogObject, LogPiece, Shard};
@@ -19,18 +19,19 @@ use bytes::{Buf, BufMut, Bytes};
 
 const MAGIC: &[u8; 8] = b"STRATJOI";
 const HEADER: usize = 12;
-const PIECE_HEADER: usize = 20;
-/// After one checkpoint. An archive of an earlier version may have a million pieces, and the next checkpoint must not wait for all.
-const MOST_PIECES: usize = 1 << 15;
+const CHUNK_HEADER: usize = 20;
+/// Maximum chunks merged after one checkpoint. An archive from an earlier version may have a million, and the next
+/// checkpoint must not wait for them all.
+const MAX_MERGED_CHUNKS: usize = 1 << 15;
 
-/// How pieces are joined.
+/// Settings for merging log chunks.
 #[derive(Clone, Copy, Debug)]
 pub struct Joining {
-    /// So many become one, unless they are large. As many of the newest stay as they are.
+    /// Number of chunks merged into one object, unless they are large. The same number of newest chunks stays unmerged.
     pub pieces: usize,
-    /// Joined objects in one folder.
+    /// Maximum number of merged objects in one directory.
     pub per_folder: usize,
-    /// Requests at the same time.
+    /// Number of concurrent requests.
     pub at_once: usize,
 }
 
@@ -45,7 +46,7 @@ impl Default for Joining {
 }
 
 impl LogObject {
-    /// The pieces in its bytes, in order.
+    /// Decodes the chunks in this object, in order.
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<(LogPiece, Entries)>> {
         let corrupt = |what| ArchiveError::corrupt(&self.name, what);
         let piece = |term, snapshot, bytes| {
@@ -68,8 +69,8 @@ impl LogObject {
         } else {
             let mut rest = unseal(&self.name, bytes, MAGIC, HEADER)?;
             while !rest.is_empty() {
-                let cut = || corrupt("a piece reaches over the end");
-                let (mut head, after) = rest.split_at_checked(PIECE_HEADER).ok_or_else(cut)?;
+                let cut = || corrupt("a chunk is truncated");
+                let (mut head, after) = rest.split_at_checked(CHUNK_HEADER).ok_or_else(cut)?;
                 let (term, snapshot) = (head.get_u64_le(), head.get_u64_le());
                 let (bytes, after) = after
                     .split_at_checked(head.get_u32_le() as usize)
@@ -78,9 +79,10 @@ impl LogObject {
                 rest = after;
             }
         }
-        match pieces.iter().map(|(piece, _)| *piece).reduce(span) == Some(self.span) {
-            true => Ok(pieces),
-            false => Err(corrupt("it has other entries than its name says")),
+        if pieces.iter().map(|(piece, _)| *piece).reduce(span) == Some(self.span) {
+            Ok(pieces)
+        } else {
+            Err(corrupt("its entries do not match its name"))
         }
     }
 }
@@ -107,7 +109,7 @@ fn encode(pieces: &[(LogPiece, Entries)]) -> Bytes {
     seal(out)
 }
 
-/// The folders of joined objects, the oldest first.
+/// Lists the directories of merged objects, oldest first.
 pub(super) fn folders(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String>> {
     let names = objects.folders(&shard.joined())?.into_iter();
     let ours = names.filter(|name| layout::number(name).is_some());
@@ -116,15 +118,15 @@ pub(super) fn folders(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String
         .collect())
 }
 
-pub(super) fn list(objects: &dyn Objects, folder: &str) -> Result<Vec<LogObject>> {
-    let listed = objects.list(folder)?.into_iter();
+pub(super) fn list(objects: &dyn Objects, directory: &str) -> Result<Vec<LogObject>> {
+    let listed = objects.list(directory)?.into_iter();
     Ok(listed
-        .filter_map(|one| LogObject::parse_joined(folder, &one.name))
+        .filter_map(|one| LogObject::parse_joined(directory, &one.name))
         .collect())
 }
 
 impl Joining {
-    /// Joins the older ones of these pieces, which are in order, each with its bytes; none that ends after `tip`.
+    /// Merges the older chunks that end at or before `tip`. `pieces` is sorted and includes each chunk's size.
     pub(super) fn join(
         self,
         objects: &dyn Objects,
@@ -132,7 +134,10 @@ impl Joining {
         pieces: &[(LogPiece, u64)],
         tip: Index,
     ) -> Result<()> {
-        let aged = pieces.len().saturating_sub(self.pieces).min(MOST_PIECES);
+        let aged = pieces
+            .len()
+            .saturating_sub(self.pieces)
+            .min(MAX_MERGED_CHUNKS);
         let aged = pieces[..aged]
             .iter()
             .take_while(|(piece, _)| piece.last <= tip);
@@ -154,7 +159,7 @@ impl Joining {
                 .read(&object.name)
                 .and_then(|bytes| object.decode(&bytes))
             {
-                // It stays, for `verify` to name.
+                // Leave a damaged chunk in place, so that `verify` reports it.
                 Err(error) if error.damaged().is_some() => Ok(Vec::new()),
                 read => read,
             }
@@ -163,12 +168,12 @@ impl Joining {
         for run in read.chunk_by(|(before, _), (next, _)| next.first <= before.last + 1) {
             let all = run.iter().map(|(piece, _)| *piece).fold(run[0].0, span);
             let latest_ms = run.iter().map(|(_, piece)| piece.time_ms).fold(0, u64::max);
-            let folder = match folders(objects, shard)?.pop() {
+            let directory = match folders(objects, shard)?.pop() {
                 Some(newest) if objects.list(&newest)?.len() < self.per_folder => newest,
                 _ => format!("{}/{:020}", shard.joined(), all.first),
             };
             objects.put(
-                &LogObject::joined(&folder, all, latest_ms).name,
+                &LogObject::joined(&directory, all, latest_ms).name,
                 encode(run),
             )?;
             in_parallel(run, self.at_once, |(piece, _)| {

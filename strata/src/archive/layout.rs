@@ -5,58 +5,58 @@
 //! <cluster>/shard-0000/checkpoint/L0-000000001000-000000001600-1f3a5b7c.0000000005.00000    part 0, archived in term 5
 //! <cluster>/shard-0000/log/00000000000000001601-00000000000000001650.0000000005            entries 1601 to 1650
 //! <cluster>/shard-0001/log/00000000000000000071-00000000000000000080.0000000005.1766304000000
-//!                                              the same, and a global snapshot cuts the log before the first of them
+//!                                              likewise, with a global snapshot's cut before the first entry
 //! <cluster>/shard-0000/joined/00000000000000000002/00000000000000000002-00000000000000001600.0000000005.0.1766304000000
-//!                                              pieces in one object, with their last term, snapshot and time
-//! <cluster>/servers                            where its servers are
+//!                                              merged chunks, with their last term, snapshot and time
+//! <cluster>/servers                            the servers' peer addresses
 //! kept/<name>/                                 a named restore point
 //! ```
-//! Two leaders may archive the same entries, in other pieces: they are committed, so they are the same.
+//! Two leaders may archive the same entries in different chunks. The entries are committed, so they are identical.
 
 use crate::types::{ClusterId, Index, Term};
 
-/// The folder of a shard.
+/// The directory of a shard in the archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shard(String);
 
-#[deprecated(note = "it is called LogPiece")]
+#[deprecated(note = "renamed to LogPiece")]
 pub type Piece = LogPiece;
 
-/// A piece of the log, by its name.
+/// A log chunk, as described by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPiece {
     pub first: Index,
     pub last: Index,
-    /// Of the leader that archived it.
+    /// The term of the leader that archived it.
     pub term: Term,
-    /// The global snapshot that cuts the log before it; 0: none.
+    /// The global snapshot whose cut immediately precedes this chunk, or 0 if there is none.
     pub snapshot: u64,
 }
 
-/// An object of the log: one piece, or several that were joined.
+/// A log object: either one chunk or several merged chunks.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogObject {
-    /// Of joined ones: from the first entry to the last, and the highest term and snapshot.
+    /// The range of entries. For a merged object, the term and snapshot are the highest of its chunks.
     pub span: LogPiece,
-    /// Of joined ones: the latest time of any.
+    /// The latest time of any chunk in a merged object, or `None` for a single chunk.
     pub latest_ms: Option<u64>,
-    /// With its folder.
+    /// The object's full name, including its directory.
     pub name: String,
 }
 
 impl LogObject {
-    pub fn joined(folder: &str, span: LogPiece, latest_ms: u64) -> Self {
+    pub fn joined(directory: &str, span: LogPiece, latest_ms: u64) -> Self {
         Self {
             span,
             latest_ms: Some(latest_ms),
-            name: format!("{folder}/{}.{}.{latest_ms}", span.stem(), span.snapshot),
+            name: format!("{directory}/{}.{}.{latest_ms}", span.stem(), span.snapshot),
         }
     }
 
-    pub fn parse_joined(folder: &str, name: &str) -> Option<Self> {
+    pub fn parse_joined(directory: &str, name: &str) -> Option<Self> {
         let (span, latest_ms) = name.rsplit_once('.')?;
         Some(Self::joined(
-            folder,
+            directory,
             LogPiece::parse(span)?,
             latest_ms.parse().ok()?,
         ))
@@ -109,7 +109,7 @@ impl Shard {
     }
 }
 
-/// What the names of a file's parts begin with. `file` is the name in a data folder.
+/// Returns the name prefix of a checkpoint file's parts. `file` is its name in a data directory.
 pub fn parts(file: &str, term: Term) -> String {
     let name = file.rsplit('/').next().unwrap_or(file);
     let stem = name.strip_suffix(".ckp").unwrap_or(name);
@@ -122,16 +122,16 @@ pub fn term_of_part(name: &str) -> Option<Term> {
 }
 
 impl LogPiece {
-    /// What its name begins with.
+    /// Returns the first part of the chunk's name.
     fn stem(&self) -> String {
         format!("{:020}-{:020}.{:010}", self.first, self.last, self.term)
     }
-    /// The global snapshot before it, and the last entry of that.
+    /// Returns the number and last entry of the global snapshot that precedes this chunk, if any.
     pub(super) fn cut(&self) -> Option<(u64, Index)> {
         (self.snapshot > 0).then(|| (self.snapshot, self.first.saturating_sub(1)))
     }
 
-    /// Reads a name without its folder.
+    /// Parses a chunk's name, without its directory.
     pub fn parse(name: &str) -> Option<Self> {
         let (entries, rest) = name.split_once('.')?;
         let (first, last) = entries.split_once('-')?;
@@ -145,14 +145,14 @@ impl LogPiece {
     }
 }
 
-/// The number of a manifest, from its name without the folder.
+/// Parses a manifest's number from its name, without its directory.
 pub fn number(name: &str) -> Option<u64> {
     name.parse().ok()
 }
 
-/// The pieces that lead on from a state at `tip`, in order, none of them in vain. They end before the first gap.
+/// Returns the chunks that continue from a state at `tip`, in order, up to the first gap. Redundant chunks are omitted.
 pub fn run(tip: Index, mut pieces: Vec<LogPiece>) -> Vec<LogPiece> {
-    // Of those that begin at the same entry the longest comes last, and takes the place of the others.
+    // Among chunks with the same first entry, the longest sorts last and replaces the others.
     pieces.sort();
     let mut run: Vec<LogPiece> = Vec::new();
     let mut end = tip;
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_read_as_they_are_written() {
+    fn object_names_round_trip() {
         let shard = Shard::of(ClusterId(0xab), 7);
         let name = shard.piece(piece(5, 9));
         assert_eq!(
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_of_the_log_ends_at_the_first_gap_and_reads_nothing_twice() {
+    fn a_run_of_chunks_ends_at_the_first_gap_and_omits_redundant_ones() {
         let pieces = vec![
             piece(31, 40),
             piece(1, 10),

@@ -1,7 +1,7 @@
-//! An archive's manifest: which objects are the checkpoints of a shard.
+//! An archive's manifest, which lists the objects that make up a shard's checkpoints.
 //!
-//! One line of JSON and its checksum, as the manifest of a data folder. Each is complete: the one of the highest number
-//! says all, those before it are of the past.
+//! Like a data directory's manifest, it is one line of JSON and its checksum. Each manifest is self-contained, and the
+//! one with the highest number supersedes all others.
 
 use super::layout::{self, Shard};
 use super::{ArchiveError, Objects, Result};
@@ -23,23 +23,24 @@ pub struct Manifest {
     /// The leader that wrote it.
     pub server: ServerId,
     pub term: Term,
-    /// Milliseconds since 1970; later than those before it, and than those of the cluster that this one was restored from.
+    /// Unix time in milliseconds. It is later than that of earlier manifests, including those of the cluster that this
+    /// one was restored from.
     pub time_ms: u64,
-    /// In the order of their targets; each is a restore point, with those that it is based on.
+    /// Checkpoint files in index order. Each, together with its bases, is a restore point.
     pub files: Vec<Archived>,
-    /// Entries that were never archived, from the first to the last: no state between these can be restored.
+    /// Inclusive ranges of entries that were never archived. No state within them can be restored.
     pub missing: Vec<(Index, Index)>,
-    /// Of several shards: the first key of each but the first.
+    /// The first key of each shard after the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bounds: Vec<String>,
 }
 
-/// A checkpoint file, in parts.
+/// An archived checkpoint file, split into parts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Archived {
     pub file: FileRef,
-    /// Of the leader that archived it: part of the objects' names.
+    /// The term of the leader that archived it, which is part of the object names.
     pub term: Term,
     pub parts: Vec<Part>,
 }
@@ -59,9 +60,10 @@ impl Archived {
     pub(super) fn read(&self, objects: &dyn Objects, shard: &Shard, part: usize) -> Result<Bytes> {
         let (name, known) = (self.part(shard, part), self.parts[part]);
         let bytes = objects.read(&name)?;
-        match bytes.len() as u64 == known.bytes && crc32c::crc32c(&bytes) == known.crc {
-            true => Ok(bytes),
-            false => Err(ArchiveError::corrupt(&name, "the checksum differs")),
+        if bytes.len() as u64 == known.bytes && crc32c::crc32c(&bytes) == known.crc {
+            Ok(bytes)
+        } else {
+            Err(ArchiveError::corrupt(&name, "the checksum differs"))
         }
     }
 }
@@ -75,11 +77,11 @@ pub(super) fn numbers(objects: &dyn Objects, shard: &Shard) -> Result<Vec<u64>> 
 /// The manifests of a shard.
 #[derive(Default)]
 pub(super) struct Manifests {
-    /// The newest that can be read.
-    pub sound: Option<Manifest>,
-    /// What is wrong with those after it.
+    /// The newest readable manifest.
+    pub valid: Option<Manifest>,
+    /// The errors of the manifests after it.
     pub damaged: Vec<String>,
-    /// The highest number that is taken.
+    /// The highest manifest number in use.
     pub last: u64,
 }
 
@@ -91,10 +93,11 @@ impl Manifests {
             let name = shard.manifest(number);
             let bytes = objects.read(&name)?;
             match Manifest::decode(&name, &bytes) {
-                Ok(manifest) => found.sound = Some(manifest),
+                Ok(manifest) => found.valid = Some(manifest),
                 Err(error) => found.damaged.push(error.to_string()),
             }
-            // One of a later version is whole too, and those before it don't count.
+            // Stop at a valid checksum, even if the version is unknown: that manifest still supersedes the earlier
+            // ones.
             if line::open(&bytes).is_ok() {
                 break;
             }
@@ -104,7 +107,7 @@ impl Manifests {
 }
 
 impl Manifest {
-    /// Of an archive that is begun.
+    /// Creates the empty manifest of a new archive.
     pub fn first(lineage: Lineage, server: ServerId, term: Term) -> Self {
         Self {
             version: VERSION,
@@ -119,7 +122,7 @@ impl Manifest {
         }
     }
 
-    /// The files as a data folder knows them.
+    /// Converts the file list to a data directory's manifest.
     pub fn checkpoints(&self) -> checkpoint::Manifest {
         checkpoint::Manifest {
             lineage: self.lineage,
@@ -128,7 +131,7 @@ impl Manifest {
         }
     }
 
-    /// Index of the newest restore point; 0: there is none.
+    /// Returns the index of the newest restore point, or 0 if there is none.
     pub fn tip(&self) -> Index {
         self.files.last().map_or(0, |one| one.file.meta.index)
     }
@@ -137,7 +140,7 @@ impl Manifest {
         self.files.first().map_or(0, |one| one.file.meta.index)
     }
 
-    /// Forgets what no kept restore point needs.
+    /// Drops the files and gaps that no retained restore point needs.
     pub fn retain(&mut self, keep: Keep) {
         let mut checkpoints = self.checkpoints();
         checkpoints.retain(keep);
@@ -147,12 +150,12 @@ impl Manifest {
         self.missing.retain(|(_, last)| *last > oldest);
     }
 
-    /// Forgets the files that lack a part, by its name with the folder, and all that are based on them.
+    /// Drops the files with a missing part, and all files based on them. `lacks` is called with each part's full name.
     pub(super) fn forget(&mut self, shard: &Shard, lacks: impl Fn(&str) -> bool) {
         let mut bases = BTreeSet::from([0]);
         self.files.retain(|one| {
-            let is_whole = !(0..one.parts.len()).any(|part| lacks(&one.part(shard, part)));
-            is_whole && bases.contains(&one.file.base) && bases.insert(one.file.meta.index)
+            let is_complete = !(0..one.parts.len()).any(|part| lacks(&one.part(shard, part)));
+            is_complete && bases.contains(&one.file.base) && bases.insert(one.file.meta.index)
         });
     }
 
@@ -166,7 +169,7 @@ impl Manifest {
         line::parse(json, VERSION..=VERSION).map_err(|what| ArchiveError::corrupt(object, what))
     }
 
-    /// The newest one of a shard.
+    /// Reads the newest manifest of a shard.
     pub fn newest(objects: &dyn Objects, shard: &Shard) -> Result<Option<Self>> {
         let newest = numbers(objects, shard)?.into_iter().max();
         newest

@@ -1,20 +1,23 @@
-//! The archive: everything that a cluster needs, on storage that outlives all of its servers.
+//! The archive: a continuous backup on storage that survives the loss of all servers.
 //!
-//! The leader of a shard archives it: the log that is committed, every moment, and checkpoints now and then, each an
-//! increment over the newest one that the archive has, whoever wrote that. [`crate::replica`] decides when and what
-//! (its `archiving`), [`writer`] carries it out. [`restore`] makes data folders out of an archive alone.
+//! Each shard's leader archives the committed log continuously and checkpoints periodically. Each checkpoint is
+//! incremental to the newest one in the archive, whichever leader wrote that. [`crate::replica`] (its `archiving`
+//! module) decides what to archive and when, and [`writer`] does the I/O. [`restore`] creates data directories from an
+//! archive alone.
 //!
-//! Order that survives a crash after every step: the parts of a checkpoint file are there before a manifest names it; the
-//! manifest is one object that is made if there is none of its number ([`Objects::create`]); only then does go what no
-//! kept restore point needs. Whoever finds the number taken by a later leader archives no more.
+//! The order of writes is crash safe. The parts of a checkpoint file are uploaded before a manifest lists it. The
+//! manifest is a single object, created only if its number is unused ([`Objects::create`]). Obsolete objects are
+//! removed only after that. A leader that finds the number taken by a later leader stops archiving.
 //!
-//! Each shard is archived by itself. Several come back together to a global snapshot, which cuts the log of each where they fit
-//! together ([`crate::machine::Cut`]).
+//! Each shard is archived independently. Several shards are restored to a global snapshot, which is a consistent cut
+//! across their logs ([`crate::machine::Cut`]).
 //!
-//! [`objects`] is what is asked of storage, [`place`] which storage a URL means ([`remote`], [`webhdfs`]), [`layout`] the
-//! names of objects, [`manifest`] and [`entries`] their bytes, [`upload`] how files become objects, [`joined`] how small pieces of the
-//! log become large ones. [`catalog`] finds the clusters of an archive and [`stock`] what there is of each; [`plan`] chooses from
-//! that for a restore. [`named`] keeps restore points under a name, and [`running`] asks whether a cluster still runs.
+//! - [`objects`] is the storage interface, and [`place`] maps a URL to an implementation ([`remote`], [`webhdfs`]).
+//! - [`layout`] defines object names, and [`manifest`] and [`entries`] their formats.
+//! - [`upload`] splits files into objects, and [`joined`] merges small log chunks (called "pieces" in the API).
+//! - [`catalog`] finds the clusters in an archive, [`stock`] takes an inventory of a shard, and [`plan`] selects the
+//!   objects for a restore.
+//! - [`named`] manages named restore points, and [`running`] checks whether an archived cluster is still running.
 
 pub mod catalog;
 pub mod entries;
@@ -50,25 +53,25 @@ use crate::log::LogError;
 use crate::store::StoreError;
 use std::time::Duration;
 
-/// The only shard of most clusters. Its manifests say whether there are others.
+/// The first shard, and the only one in most clusters. Its manifests record whether there are others.
 pub const FIRST_SHARD: u32 = 0;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
-    /// The storage did not do it now; it may later.
+    /// The storage request failed. A retry may succeed.
     #[error("{object}: {why}")]
     Failed { object: String, why: String },
     #[error("{object}: there is no such object")]
     Missing { object: String },
     #[error("{object}: corrupt: {what}")]
     Corrupt { object: String, what: String },
-    /// There was more than can be restored; `left` asks for the most that can.
+    /// The requested state was archived but cannot be restored. `left` selects the newest state that can.
     #[error("{what}. What is left can be restored with {}, or with --accept-loss", left.flags())]
     Incomplete {
         what: String,
         left: Box<restore::Wanted>,
     },
-    /// What was asked for can't be; the text says what to do.
+    /// The request cannot be fulfilled. The message says what to do.
     #[error("{0}")]
     Refused(String),
     #[error(transparent)]
@@ -81,17 +84,17 @@ pub enum ArchiveError {
 
 pub type Result<T> = std::result::Result<T, ArchiveError>;
 
-/// How a server archives.
+/// A server's archive settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub url: String,
-    /// The log is archived this often.
+    /// Interval at which the log is archived.
     pub every: Duration,
-    /// A checkpoint is archived this often, if anything changed.
+    /// Interval at which a checkpoint is archived, if anything changed.
     pub checkpoint_every: Duration,
-    /// Bytes per second that checkpoints are archived at.
+    /// Upload rate for checkpoints, in bytes per second.
     pub rate: u64,
-    /// Bytes of the log that wait for an archive that can't be reached.
+    /// Maximum bytes of log retained for an unreachable archive.
     pub backlog_bytes: u64,
     pub keep: Keep,
 }
@@ -109,7 +112,7 @@ impl ArchiveError {
         Self::Missing { object }
     }
 
-    /// The object that is damaged or gone, if that is what is wrong.
+    /// Returns the name of the object if this error reports a corrupt or missing one.
     fn damaged(&self) -> Option<&str> {
         match self {
             Self::Missing { object } | Self::Corrupt { object, .. } => Some(object),

@@ -1,7 +1,8 @@
-//! Restore points with a name, kept until somebody releases them.
+//! Named restore points, which are kept until they are released.
 //!
-//! Each is a small archive of its own, `kept/<name>/<copy>/`, with copies of the objects that it needs: no leader's retention
-//! has to know of it. `kept/<name>/point` is made last, if there is none, and says which copy counts.
+//! Each is a small archive of its own in `kept/<name>/<copy>/`, with copies of the objects that it needs, so the
+//! leaders' retention need not know about it. `kept/<name>/point` is created last, only if it does not exist, and
+//! identifies the valid copy.
 
 use super::objects::Listed;
 use super::plan::{self, Plan};
@@ -17,9 +18,9 @@ use std::hash::{BuildHasher, RandomState};
 
 const FOLDER: &str = "kept";
 const VERSION: u32 = 1;
-const LONGEST_NAME: usize = 100;
+const MAX_NAME_LEN: usize = 100;
 
-/// See the module.
+/// A named restore point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamedPoint {
     version: u32,
@@ -27,22 +28,23 @@ pub struct NamedPoint {
     name: String,
     copy: String,
     pub cluster: String,
-    /// Of the first shard.
+    /// The first shard's index.
     pub index: Index,
-    /// 0: there is one shard.
+    /// The global snapshot, or 0 if there is only one shard.
     pub snapshot: u64,
-    /// When it was named.
+    /// The Unix time in milliseconds at which the point was created.
     pub time_ms: u64,
 }
 
 fn folder(name: &str) -> Result<String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let begins = name.starts_with(|c: char| c.is_ascii_alphanumeric());
-    match begins && name.len() <= LONGEST_NAME && name.chars().all(allowed) {
-        true => Ok(format!("{FOLDER}/{name}")),
-        false => Err(ArchiveError::Refused(format!(
-            "{name:?}: a name has up to {LONGEST_NAME} of a-z, A-Z, 0-9, `-`, `_` and `.`, and begins with a letter or a digit"
-        ))),
+    if begins && name.len() <= MAX_NAME_LEN && name.chars().all(allowed) {
+        Ok(format!("{FOLDER}/{name}"))
+    } else {
+        Err(ArchiveError::Refused(format!(
+            "{name:?}: a name has up to {MAX_NAME_LEN} of a-z, A-Z, 0-9, `-`, `_` and `.`, and begins with a letter or a digit"
+        )))
     }
 }
 
@@ -50,19 +52,19 @@ pub fn names(objects: &dyn Objects) -> Result<Vec<String>> {
     objects.folders(FOLDER)
 }
 
-fn must_exist(objects: &dyn Objects, name: &str) -> Result<()> {
+fn ensure_exists(objects: &dyn Objects, name: &str) -> Result<()> {
     let names = names(objects)?;
     let known = match &names[..] {
         _ if names.iter().any(|known| known == name) => return Ok(()),
-        [] => "none has a name".into(),
-        names => format!("there is: {}", names.join(", ")),
+        [] => "the archive has none".into(),
+        names => format!("the archive has: {}", names.join(", ")),
     };
     Err(ArchiveError::Refused(format!(
         "no restore point is called {name}; {known}"
     )))
 }
 
-/// Keeps a state under a name that is free. Also returns what is damaged in the archive, and was not needed.
+/// Saves a state under an unused name. Also returns the damaged objects that were skipped.
 pub fn keep(
     objects: &dyn Objects,
     name: &str,
@@ -70,7 +72,7 @@ pub fn keep(
     time_ms: u64,
 ) -> Result<(NamedPoint, Vec<String>)> {
     let folder = folder(name)?;
-    let taken = || ArchiveError::Refused(format!("there is a restore point {name} already"));
+    let taken = || ArchiveError::Refused(format!("restore point {name} already exists"));
     if !objects.list(&folder)?.is_empty() {
         return Err(taken());
     }
@@ -86,14 +88,14 @@ pub fn keep(
         };
         let json = serde_json::to_string(&point).expect("a point is plain data");
         let copied = copy(objects, plan, &point.archive(objects));
-        // One whose answer was lost is there already.
+        // If the response to an earlier attempt was lost, our own object may already exist.
         if copied.is_ok()
             && (objects.create(&format!("{folder}/point"), line::seal(&json).into())?
                 || NamedPoint::read(objects, name)? == point)
         {
             return Ok(point);
         }
-        // What is left goes when the name is released.
+        // Anything left behind is removed when the name is released.
         let _ = remove_all(objects, &format!("{folder}/{}", point.copy));
         let _ = objects.remove_folder(&folder);
         Err(copied.err().unwrap_or_else(taken))
@@ -112,14 +114,14 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
         })?;
         let mut log = source.log.clone();
         if plan.snapshot > 0 {
-            // The piece after a snapshot tells where that cuts the log.
+            // The chunk after a snapshot is needed too, because it records the snapshot's cut.
             let mut after = stock.log();
             after.retain(|object| {
                 object.span.snapshot >= plan.snapshot && object.span.first <= source.index + 1
             });
             if after.is_empty() {
                 let what = format!(
-                    "the log at snapshot @{} is damaged; name another time",
+                    "the log at snapshot @{} is damaged; choose another time",
                     plan.snapshot
                 );
                 return Err(ArchiveError::Refused(what));
@@ -145,11 +147,11 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
 
 pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
     let folder = folder(name)?;
-    must_exist(objects, name)?;
+    ensure_exists(objects, name)?;
     remove_all(objects, &folder)
 }
 
-/// From the top down, so that a point goes before what it needs.
+/// Removes a directory top down, so that a point is removed before the objects that it needs.
 fn remove_all(objects: &dyn Objects, folder: &str) -> Result<()> {
     in_parallel(&objects.list(folder)?, AT_ONCE, |one| {
         objects.remove(&format!("{folder}/{}", one.name))
@@ -165,7 +167,7 @@ impl NamedPoint {
         let object = format!("{}/point", folder(name)?);
         let bytes = match objects.read(&object) {
             Err(ArchiveError::Missing { .. }) => {
-                must_exist(objects, name)?;
+                ensure_exists(objects, name)?;
                 return Err(ArchiveError::Refused(format!(
                     "{name} is not finished: keep it again, or release it"
                 )));
@@ -181,12 +183,12 @@ impl NamedPoint {
         })
     }
 
-    /// The archive that it is, with one cluster.
+    /// Returns a view of this point as an archive with one cluster.
     pub fn archive<'a>(&self, objects: &'a dyn Objects) -> impl Objects + use<'a> {
         Within(objects, format!("{FOLDER}/{}/{}", self.name, self.copy))
     }
 
-    /// What to restore of that; an error where its objects lead to an earlier state only.
+    /// Returns the restore target within that archive. Fails if its objects only reach an earlier state.
     pub fn wanted(&self, objects: &dyn Objects) -> Result<Wanted> {
         let point = match self.snapshot {
             0 => Point::Index(self.index),
@@ -210,7 +212,7 @@ impl NamedPoint {
     }
 }
 
-/// The objects below a folder.
+/// A view of the objects in a directory.
 struct Within<'a>(&'a dyn Objects, String);
 
 impl Within<'_> {

@@ -1,4 +1,4 @@
-//! What an archive asks of storage. Names are paths with `/`; objects are whole or not there at all.
+//! The object storage interface of an archive. Names are paths separated by `/`, and objects are written atomically.
 
 use super::{ArchiveError, Result};
 use bytes::Bytes;
@@ -6,37 +6,38 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// An object without its bytes.
+/// An entry in a directory listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Without the folder.
+    /// The object's name, without its directory.
     pub name: String,
     pub bytes: u64,
 }
 
 pub trait Objects: Send + Sync {
-    /// Makes an object, or replaces it.
+    /// Creates or replaces an object.
     fn put(&self, name: &str, bytes: Bytes) -> Result<()>;
-    /// Makes an object; false if there is one of this name, which stays as it is.
+    /// Creates an object. Returns false, leaving the existing one unchanged, if the name is taken.
     fn create(&self, name: &str, bytes: Bytes) -> Result<bool>;
     fn read(&self, name: &str) -> Result<Bytes>;
-    /// The objects right in a folder, by name. One that is not there is empty.
-    fn list(&self, folder: &str) -> Result<Vec<Listed>>;
-    /// The names of the folders right in a folder (empty: the uppermost).
-    fn folders(&self, folder: &str) -> Result<Vec<String>>;
+    /// Lists the objects directly in a directory, sorted by name. A missing directory is empty.
+    fn list(&self, directory: &str) -> Result<Vec<Listed>>;
+    /// Lists the immediate subdirectories of a directory. An empty name means the root.
+    fn folders(&self, directory: &str) -> Result<Vec<String>>;
     /// Removes an object, if there is one.
     fn remove(&self, name: &str) -> Result<()>;
-    /// Removes an empty folder, where folders are more than a part of names.
-    fn remove_folder(&self, _folder: &str) -> Result<()> {
+    /// Removes an empty directory, on storage that has real directories.
+    fn remove_folder(&self, _directory: &str) -> Result<()> {
         Ok(())
     }
-    /// Removes what writes left behind that failed long ago.
+    /// Removes the leftovers of writes that failed long ago.
     fn tidy(&self) -> Result<()> {
         Ok(())
     }
 }
 
-/// Objects in memory, for the simulation and for tests: they can be out of reach, or get out of reach at a certain step.
+/// In-memory storage for the simulation and for tests. It can be made unreachable, immediately or after a number of
+/// writes.
 #[derive(Clone, Default)]
 pub struct MemoryObjects(Arc<Mutex<Stored>>);
 
@@ -44,23 +45,23 @@ pub struct MemoryObjects(Arc<Mutex<Stored>>);
 struct Stored {
     objects: BTreeMap<String, Bytes>,
     unreachable: bool,
-    /// So many changes succeed, and then nothing does.
+    /// Number of changes that still succeed before the storage becomes unreachable.
     changes_left: Option<u64>,
 }
 
 impl MemoryObjects {
-    /// From now on nothing can be reached, or all can.
+    /// Makes the storage unreachable, or reachable again.
     pub fn cut_off(&self, yes: bool) {
         let mut state = self.0.lock();
         (state.unreachable, state.changes_left) = (yes, None);
     }
 
-    /// After so many more changes nothing can be reached.
+    /// Makes the storage unreachable after this many more changes.
     pub fn cut_off_after(&self, changes: u64) {
         self.0.lock().changes_left = Some(changes);
     }
 
-    /// Turns a bit of an object over.
+    /// Flips a bit in an object.
     pub fn damage(&self, name: &str, at: usize) {
         let mut state = self.0.lock();
         if let Some(object) = state.objects.get_mut(name) {
@@ -70,7 +71,7 @@ impl MemoryObjects {
         }
     }
 
-    /// All that is there, within reach whatever becomes of this one.
+    /// Returns an independent, reachable copy of the storage.
     pub fn copy(&self) -> Self {
         let objects = self.0.lock().objects.clone();
         Self(Arc::new(Mutex::new(Stored {
@@ -86,18 +87,19 @@ impl MemoryObjects {
 }
 
 impl Stored {
-    fn below(&self, folder: &str) -> impl Iterator<Item = (&String, &Bytes)> {
-        let from = self.objects.range(folder.to_owned()..);
-        from.take_while(move |(name, _)| name.starts_with(folder))
+    fn below(&self, directory: &str) -> impl Iterator<Item = (&String, &Bytes)> {
+        let from = self.objects.range(directory.to_owned()..);
+        from.take_while(move |(name, _)| name.starts_with(directory))
     }
 
     fn reach(&self, object: &str) -> Result<()> {
-        match self.unreachable {
-            false => Ok(()),
-            true => Err(ArchiveError::Failed {
+        if self.unreachable {
+            Err(ArchiveError::Failed {
                 object: object.to_owned(),
                 why: "the storage can't be reached".into(),
-            }),
+            })
+        } else {
+            Ok(())
         }
     }
 
@@ -109,11 +111,11 @@ impl Stored {
     }
 }
 
-/// What follows the folder in a name; `None`: it is elsewhere.
-fn inside<'a>(name: &'a str, folder: &str) -> Option<&'a str> {
-    match folder {
+/// Returns the part of `name` below the directory, or `None` if it is not in that directory.
+fn inside<'a>(name: &'a str, directory: &str) -> Option<&'a str> {
+    match directory {
         "" => Some(name),
-        _ => name.strip_prefix(folder)?.strip_prefix('/'),
+        _ => name.strip_prefix(directory)?.strip_prefix('/'),
     }
 }
 
@@ -142,11 +144,11 @@ impl Objects for MemoryObjects {
         found.ok_or_else(|| ArchiveError::missing(name))
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
+    fn list(&self, directory: &str) -> Result<Vec<Listed>> {
         let state = self.0.lock();
-        state.reach(folder)?;
-        let found = state.below(folder).filter_map(|(name, bytes)| {
-            let name = inside(name, folder).filter(|name| !name.contains('/'))?;
+        state.reach(directory)?;
+        let found = state.below(directory).filter_map(|(name, bytes)| {
+            let name = inside(name, directory).filter(|name| !name.contains('/'))?;
             Some(Listed {
                 name: name.to_owned(),
                 bytes: bytes.len() as u64,
@@ -155,11 +157,11 @@ impl Objects for MemoryObjects {
         Ok(found.collect())
     }
 
-    fn folders(&self, folder: &str) -> Result<Vec<String>> {
+    fn folders(&self, directory: &str) -> Result<Vec<String>> {
         let state = self.0.lock();
-        state.reach(folder)?;
-        let names = state.below(folder).map(|(name, _)| name);
-        let found = names.filter_map(|name| Some(inside(name, folder)?.split_once('/')?.0));
+        state.reach(directory)?;
+        let names = state.below(directory).map(|(name, _)| name);
+        let found = names.filter_map(|name| Some(inside(name, directory)?.split_once('/')?.0));
         let found: BTreeSet<&str> = found.collect();
         Ok(found.into_iter().map(str::to_owned).collect())
     }

@@ -1,4 +1,5 @@
-//! Which storage a URL means. What must not stand in it, credentials above all, comes from the environment.
+//! Maps an archive URL to a storage backend. Credentials and similar settings come from the environment, never from the
+//! URL.
 
 use super::remote::{Bucket, Remote};
 use super::webhdfs::{Address, WebHdfs};
@@ -6,7 +7,7 @@ use super::{ArchiveError, Objects, Result};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A place for archives, as a URL names it.
+/// The location of an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     Folder(PathBuf),
@@ -14,10 +15,11 @@ pub enum Place {
     WebHdfs(Address),
 }
 
-const FORMS: &str = "a folder, file:///FOLDER, s3://BUCKET/FOLDER or webhdfs://HOST:PORT/FOLDER";
+const FORMS: &str = "a directory, file:///FOLDER, s3://BUCKET/FOLDER or webhdfs://HOST:PORT/FOLDER";
 
 impl Place {
-    /// Reads a URL, and from `environment` what belongs to it. Whatever is missing is an error here, before anybody is asked.
+    /// Parses a URL and reads the related settings from `environment`. Missing settings fail here, before any request
+    /// is sent.
     pub fn parse(url: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
         let refused = |what: String| ArchiveError::Refused(format!("archive {url:?}: {what}"));
         let Some((scheme, rest)) = url.split_once("://") else {
@@ -27,13 +29,13 @@ impl Place {
             };
         };
         if rest.contains(['?', '#']) {
-            return Err(refused("nothing may follow the folder".into()));
+            return Err(refused("nothing may follow the path".into()));
         }
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let path = path.trim_matches('/').to_owned();
         if scheme != "file" && (authority.is_empty() || authority.contains('@')) {
             return Err(refused(format!(
-                "expected {FORMS}; names and passwords come from the environment"
+                "expected {FORMS}; user names and passwords come from the environment"
             )));
         }
         match scheme {
@@ -59,7 +61,7 @@ impl Place {
         }
     }
 
-    /// Opens it; a folder is made if it is missing and `make` says so. Asks nobody yet.
+    /// Opens the storage without sending a request. If `make` is set, a missing local directory is created.
     pub fn open(&self, make: bool) -> Result<Arc<dyn Objects>> {
         Ok(match self {
             Place::Folder(folder) => Arc::new(Remote::folder(folder, make)?),
@@ -69,7 +71,7 @@ impl Place {
     }
 }
 
-/// Opens what a URL names, with this process's environment.
+/// Opens the storage at a URL, using this process's environment.
 pub fn open(url: &str, make: bool) -> Result<Arc<dyn Objects>> {
     Place::parse(url, &|name| std::env::var(name).ok())?.open(make)
 }
@@ -94,7 +96,7 @@ mod tests {
     ];
 
     #[test]
-    fn a_url_names_a_folder_a_bucket_or_hdfs() {
+    fn a_url_names_a_directory_a_bucket_or_hdfs() {
         let folder = |path: &str| Ok(Place::Folder(path.into()));
         assert_eq!(parse("backup/a", &[]), folder("backup/a"));
         assert_eq!(parse("file:///var/backup", &[]), folder("/var/backup"));
@@ -117,17 +119,17 @@ mod tests {
     }
 
     #[test]
-    fn missing_credentials_and_nonsense_are_refused_before_anybody_is_asked() {
+    fn missing_credentials_and_invalid_urls_are_rejected_before_any_request() {
         for (url, environment, expected) in [
             ("s3://cellar/a", &[][..], "AWS_ACCESS_KEY_ID"),
             ("s3://cellar/a", &KEYS[..1], "AWS_SECRET_ACCESS_KEY"),
-            ("s3:///a", &KEYS, "expected a folder"),
+            ("s3:///a", &KEYS, "expected a directory"),
             ("s3://id:secret@cellar/a", &KEYS, "from the environment"),
             ("s3://cellar/a?b=c", &KEYS, "nothing may follow"),
-            ("webhdfs://a:1,/a", &KEYS, "expected a folder"),
-            ("ftp://host/a", &KEYS, "expected a folder"),
-            ("", &KEYS, "expected a folder"),
-            ("file://host/a", &KEYS, "expected a folder"),
+            ("webhdfs://a:1,/a", &KEYS, "expected a directory"),
+            ("ftp://host/a", &KEYS, "expected a directory"),
+            ("", &KEYS, "expected a directory"),
+            ("file://host/a", &KEYS, "expected a directory"),
         ] {
             let error = parse(url, environment).unwrap_err();
             assert!(error.contains(expected), "{url}: {error}");

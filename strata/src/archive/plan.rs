@@ -1,7 +1,7 @@
-//! Which objects make up the state that a restore asks for.
+//! Selects the objects that make up the state requested for a restore.
 //!
-//! An object that proves to be damaged is left out, and the same state is sought without it. Less than was asked for is never
-//! chosen: [`ArchiveError::Incomplete`] says what is missing, and how to ask for the rest.
+//! If an object turns out to be damaged, the same state is planned again without it. An earlier state is never
+//! substituted silently: [`ArchiveError::Incomplete`] reports what is missing and how to request what remains.
 
 use super::catalog::Catalog;
 use super::layout::LogObject;
@@ -15,32 +15,32 @@ use crate::shards::Layout;
 use crate::types::{ClusterId, Index};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many pieces before a checkpoint are read for their times. Only archives of earlier versions have more that are not joined;
-/// of those, the last of each leader is read.
-const LOOKED_BACK: usize = 1_024;
-/// The search for a time reads one piece at a time, and one more for every so many that were early.
-const WIDEN: usize = 128;
+/// Number of chunks before a checkpoint whose times are read. Only archives from earlier versions have more unmerged
+/// chunks; of those, only each leader's last is read.
+const MAX_LOOKBACK_CHUNKS: usize = 1_024;
+/// A search by time starts with one read at a time, and adds one more concurrent read for every this many early chunks.
+const EARLY_CHUNKS_PER_EXTRA_READ: usize = 128;
 
 pub struct Plan {
     pub cluster: ClusterId,
     pub layout: Layout,
-    /// 0: there is one shard.
+    /// The global snapshot, or 0 if there is only one shard.
     pub snapshot: u64,
     pub shards: Vec<Source>,
 }
 
-/// Where a state of one shard is.
+/// The objects that hold one shard's state.
 pub struct Source {
     pub stock: Stock,
-    /// The files of the checkpoint, the full one first.
+    /// The checkpoint chain, starting with the full file.
     pub chain: Vec<Archived>,
-    /// The log after it.
+    /// The log after the checkpoint.
     pub log: Vec<LogObject>,
-    /// The last entry.
+    /// The last entry to restore.
     pub index: Index,
 }
 
-/// Has `fetch` follow a plan, and another one whenever it meets damage. Also returns what was left out.
+/// Calls `fetch` with a plan, and with a new plan whenever it hits a damaged object. Also returns what was skipped.
 pub fn follow<T>(
     objects: &dyn Objects,
     wanted: &Wanted,
@@ -53,7 +53,7 @@ pub fn follow<T>(
     let or_earlier = |error| catalog.or_earlier(wanted, error);
     let mut damaged: BTreeMap<String, String> = BTreeMap::new();
     loop {
-        // Anew each time: a cluster that runs removes objects and makes others.
+        // List the objects again on each attempt, because a running cluster adds and removes some.
         let mut stocks = stocks(objects, *cluster, first).map_err(or_earlier)?;
         let mut left_out: Vec<String> = damaged.values().cloned().collect();
         let mut ends = Vec::new();
@@ -68,7 +68,11 @@ pub fn follow<T>(
             all => snapshot(objects, wanted, all, &ends),
         };
         let fetched = found.map_err(or_earlier).and_then(|(snapshot, indices)| {
-            let shards = stocks.into_iter().zip(indices).map(Source::of).collect();
+            let shards = stocks
+                .into_iter()
+                .zip(indices)
+                .map(Source::select)
+                .collect();
             fetch(&Plan {
                 cluster: *cluster,
                 layout: layout.clone(),
@@ -98,7 +102,7 @@ pub fn follow<T>(
     }
 }
 
-/// Of the gap after `reached`, in a log that went on to `end`.
+/// Describes the gap after `reached` in a log that extended to `end`.
 fn missing(stock: &Stock, reached: Index, end: Index) -> String {
     let last = stock
         .gaps_after(reached)
@@ -107,7 +111,7 @@ fn missing(stock: &Stock, reached: Index, end: Index) -> String {
     format!("the log from {} to {last} is missing", reached + 1)
 }
 
-/// The last entry to restore of a single shard, whose log went on to `end`.
+/// Returns the last entry to restore for a single shard whose log extended to `end`.
 fn index(objects: &dyn Objects, wanted: &Wanted, stock: &Stock, end: Index) -> Result<Index> {
     let index = match wanted.point {
         Point::Latest => end,
@@ -117,10 +121,10 @@ fn index(objects: &dyn Objects, wanted: &Wanted, stock: &Stock, end: Index) -> R
     let checkpoint = stock.checkpoint_for(index).ok_or_else(|| {
         ArchiveError::Refused(match stock.manifest.files.first() {
             Some(Archived { file, .. }) => format!(
-                "nothing as old is kept: the oldest restore point is {}, of @{}",
+                "no state that old is kept: the oldest restore point is {}, from @{}",
                 file.meta.index, file.time_ms
             ),
-            None => "there is no sound checkpoint".into(),
+            None => "there is no valid checkpoint".into(),
         })
     })?;
     if index > end {
@@ -133,15 +137,15 @@ fn index(objects: &dyn Objects, wanted: &Wanted, stock: &Stock, end: Index) -> R
     let what = match wanted.point {
         _ if reached < index => format!("{index} can't be reached: {}", gap()),
         Point::Time(_) if reached == index && index < end => {
-            format!("{}, and may be of before that time", gap())
+            format!("{}, and may contain entries from before that time", gap())
         }
         _ => return Ok(index),
     };
     Err(wanted.incomplete(what, wanted.cluster, Point::Index(reached)))
 }
 
-/// The last entry that was archived by this time; 0: none that can be restored. A time that goes back counts as the latest before it
-/// in the order of the log, so all ends at the first piece or checkpoint that is late.
+/// Returns the last entry archived by the given time, or 0 if there is no restorable one. Clocks can go backwards, so
+/// the search stops at the first chunk or checkpoint in log order that is too late.
 fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index> {
     let files = &stock.manifest.files;
     let early = files
@@ -158,18 +162,18 @@ fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index>
     log.retain(|object| object.span.first <= limit);
     let near = log
         .partition_point(|object| object.span.first <= newest)
-        .saturating_sub(LOOKED_BACK);
+        .saturating_sub(MAX_LOOKBACK_CHUNKS);
     let may_be_late = |at: &usize| match log[*at].latest_ms {
         Some(latest_ms) => latest_ms > time_ms || log[*at].span.last > limit,
         None => *at >= near || log[*at].span.term != log[*at + 1].span.term,
     };
     let end_of = |log: &[LogObject]| log.iter().map(|object| object.span.last).fold(0, u64::max);
-    let mut doubtful: Vec<usize> = (0..log.len()).filter(may_be_late).collect();
+    let mut candidates: Vec<usize> = (0..log.len()).filter(may_be_late).collect();
     let (mut done, mut narrowed) = (0, false);
-    while done < doubtful.len() {
-        let batch = doubtful[done..]
+    while done < candidates.len() {
+        let batch = candidates[done..]
             .iter()
-            .take((1 + done / WIDEN).min(AT_ONCE));
+            .take((1 + done / EARLY_CHUNKS_PER_EXTRA_READ).min(AT_ONCE));
         let batch: Vec<usize> = batch.copied().collect();
         let read = in_parallel(&batch, AT_ONCE, |at| stock.fetch(objects, &log[*at]))?;
         for (at, (pieces, _)) in batch.into_iter().zip(read) {
@@ -181,10 +185,12 @@ fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index>
                 continue;
             };
             if at <= near && log[at].latest_ms.is_none() && !narrowed {
-                // One of those that were passed over may be the first.
-                let after = done.checked_sub(1).map_or(0, |before| doubtful[before] + 1);
+                // One of the skipped chunks may be the first late one.
+                let after = done
+                    .checked_sub(1)
+                    .map_or(0, |before| candidates[before] + 1);
                 let pieces = (after..=at).filter(|at| log[*at].latest_ms.is_none());
-                (doubtful, done, narrowed) = (pieces.collect(), 0, true);
+                (candidates, done, narrowed) = (pieces.collect(), 0, true);
                 break;
             }
             let logged = pieces[..late]
@@ -198,7 +204,7 @@ fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index>
     Ok(newest.max(end_of(&log)))
 }
 
-/// The global snapshot to restore, and the last entry of each shard. Their logs went on to `ends`.
+/// Returns the global snapshot to restore and each shard's last entry in it. `ends` gives the end of each shard's log.
 fn snapshot(
     objects: &dyn Objects,
     wanted: &Wanted,
@@ -211,13 +217,13 @@ fn snapshot(
         Point::Time(time_ms) => time_ms,
         Point::Index(_) => {
             return Err(refused(
-                "each counts its own entries: name a time, or `latest`",
+                "each has its own indexes: specify a time or `latest`",
             ));
         }
     };
     let found = seek_snapshot(objects, stocks, until)?;
     let (number, cuts) =
-        found.ok_or_else(|| refused("no global snapshot that is as old and whole is kept"))?;
+        found.ok_or_else(|| refused("no complete global snapshot that old is kept"))?;
     let known = stocks
         .iter()
         .filter_map(|stock| stock.cuts.range(..=until).next_back());
@@ -239,7 +245,8 @@ fn snapshot(
     Ok((number, cuts))
 }
 
-/// As [`newest_snapshot`], and reads joined objects from `until` backwards while they may have a newer one.
+/// Like [`newest_snapshot`], but also reads merged objects, backwards from `until`, as long as they may hold a newer
+/// snapshot.
 fn seek_snapshot(
     objects: &dyn Objects,
     stocks: &mut [Stock],
@@ -273,8 +280,8 @@ fn seek_snapshot(
 }
 
 impl Source {
-    /// Of an index that can be reached.
-    fn of((stock, index): (Stock, Index)) -> Self {
+    /// Selects the objects for an index that is known to be reachable.
+    fn select((stock, index): (Stock, Index)) -> Self {
         let mut end = stock.checkpoint_for(index).unwrap_or_default();
         let chain = stock.manifest.checkpoints().chain_to(end);
         let files = stock

@@ -1,4 +1,4 @@
-//! Folders, and S3 and its kin, by the crate `object_store`.
+//! Storage in local directories and S3-compatible services, based on the `object_store` crate.
 
 use super::objects::Listed;
 use super::{ArchiveError, Objects, Result};
@@ -15,28 +15,28 @@ use std::future::Future;
 use std::io::ErrorKind::{DirectoryNotEmpty, NotFound};
 use std::time::Duration;
 
-/// For one request, before it counts as failed: whoever archives tries again by itself.
-const REQUEST: Duration = Duration::from_secs(30);
-const RETRIES: Duration = Duration::from_secs(10);
-/// A conditional write is tried so often while others get in its way.
-const CONFLICTS: u32 = 5;
-const AFTER_CONFLICT: Duration = Duration::from_millis(50);
-/// Asks for the credentials of the machine, from the cloud that it is in.
+/// Timeout of one request. Callers do their own retries.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum attempts at a conditional write that conflicts with concurrent requests.
+const MAX_CONFLICT_ATTEMPTS: u32 = 5;
+const CONFLICT_BACKOFF: Duration = Duration::from_millis(50);
+/// The environment variable and value that request the machine's credentials from its cloud provider.
 const FROM_CLOUD: (&str, &str) = ("STRATA_S3_CREDENTIALS", "cloud");
 
-/// A bucket and what is needed to reach it.
+/// An S3 bucket and the settings needed to access it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Bucket {
     pub name: String,
     pub folder: String,
     region: Option<String>,
-    /// Where it is not Amazon's.
+    /// The endpoint, for services other than Amazon's.
     endpoint: Option<String>,
-    /// Id and secret, and the token of a session; `None`: the cloud is asked for them.
+    /// Access key ID, secret and session token, or `None` to get them from the cloud provider.
     keys: Option<(String, String, Option<String>)>,
 }
 
-/// Without what is secret.
+/// Omits the credentials.
 impl fmt::Debug for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "s3://{}/{}", self.name, self.folder)
@@ -44,7 +44,7 @@ impl fmt::Debug for Bucket {
 }
 
 impl Bucket {
-    /// With region, endpoint and keys by the names that all programs for S3 know.
+    /// Reads the region, endpoint and keys from the standard AWS environment variables.
     pub fn of(
         name: &str,
         folder: &str,
@@ -54,7 +54,7 @@ impl Bucket {
         let needed = |name: &str| {
             value(name).ok_or_else(|| {
                 format!(
-                    "the environment has no {name}; set it, or {}={} to ask the cloud that this machine is in",
+                    "{name} is not set; set it, or set {}={} to use this machine's cloud credentials",
                     FROM_CLOUD.0, FROM_CLOUD.1
                 )
             })
@@ -81,7 +81,7 @@ impl Bucket {
     }
 }
 
-/// A runtime for requests, so that whoever archives can wait for them on threads of its own.
+/// A runtime for storage requests, so that the archive threads can block on them.
 pub struct Requests(Option<tokio::runtime::Runtime>);
 
 impl Requests {
@@ -96,12 +96,12 @@ impl Requests {
     }
 
     pub fn wait<T>(&self, request: impl Future<Output = T>) -> T {
-        let runtime = self.0.as_ref().expect("it is there until it is dropped");
+        let runtime = self.0.as_ref().expect("the runtime is only taken on drop");
         runtime.block_on(request)
     }
 }
 
-/// One that was dropped within another runtime would have to wait, which is not allowed there.
+/// Shuts down in the background, because a normal drop blocks, which is not allowed inside another runtime.
 impl Drop for Requests {
     fn drop(&mut self) {
         if let Some(runtime) = self.0.take() {
@@ -110,12 +110,12 @@ impl Drop for Requests {
     }
 }
 
-/// See the module.
+/// Archive storage in a local directory or an S3 bucket.
 pub struct Remote {
     store: Box<dyn ObjectStore>,
-    /// Before all names.
+    /// The prefix of all object names.
     folder: Path,
-    /// Where it is a folder of this machine.
+    /// The path, if the storage is a local directory.
     root: Option<std::path::PathBuf>,
     requests: Requests,
 }
@@ -144,9 +144,9 @@ impl Remote {
         let retry = RetryConfig {
             backoff: BackoffConfig::default(),
             max_retries: 3,
-            retry_timeout: RETRIES,
+            retry_timeout: RETRY_TIMEOUT,
         };
-        // Only what was asked for by name reads the rest of the environment, and may ask the cloud.
+        // Read the rest of the environment, and contact the cloud provider, only if that was explicitly requested.
         let builder = match &bucket.keys {
             None => AmazonS3Builder::from_env(),
             Some((id, secret, token)) => {
@@ -162,9 +162,9 @@ impl Remote {
         let mut builder = builder
             .with_bucket_name(&bucket.name)
             .with_conditional_put(S3ConditionalPut::ETagMatch)
-            // Objects go one by one anyway, and not every store can delete in bulk.
+            // Objects are deleted one by one anyway, and not every store supports bulk deletes.
             .with_disable_bulk_delete(true)
-            .with_client_options(ClientOptions::new().with_timeout(REQUEST))
+            .with_client_options(ClientOptions::new().with_timeout(REQUEST_TIMEOUT))
             .with_retry(retry);
         if let Some(region) = &bucket.region {
             builder = builder.with_region(region);
@@ -187,8 +187,8 @@ impl Remote {
         parts.chain(names.map(Into::into)).collect()
     }
 
-    /// Waits for a request about this object or folder.
-    fn ask<T>(
+    /// Blocks on a request for the named object or directory.
+    fn run<T>(
         &self,
         name: &str,
         request: impl Future<Output = object_store::Result<T>>,
@@ -209,9 +209,10 @@ impl Remote {
 
 fn failure(name: &str, error: object_store::Error) -> ArchiveError {
     match error.to_string() {
-        why if why.contains("NoSuchBucket") => {
-            ArchiveError::failed(name, "there is no such bucket; strata makes none")
-        }
+        why if why.contains("NoSuchBucket") => ArchiveError::failed(
+            name,
+            "there is no such bucket; strata does not create buckets",
+        ),
         why => ArchiveError::failed(name, why.replace('\n', " ")),
     }
 }
@@ -223,11 +224,12 @@ impl Objects for Remote {
     }
 
     fn create(&self, name: &str, bytes: Bytes) -> Result<bool> {
-        for conflicts in 0..CONFLICTS {
-            std::thread::sleep(AFTER_CONFLICT * conflicts);
+        for conflicts in 0..MAX_CONFLICT_ATTEMPTS {
+            std::thread::sleep(CONFLICT_BACKOFF * conflicts);
             match self.put_as(name, bytes.clone(), PutMode::Create) {
                 Ok(()) => return Ok(true),
-                // Also said of 409, which only means that another request for this name was under way.
+                // Status 409 also maps to this error, but only means that another request for this name was in
+                // progress.
                 Err(object_store::Error::AlreadyExists { .. }) => {}
                 Err(cause) => return Err(failure(name, cause)),
             }
@@ -239,7 +241,7 @@ impl Objects for Remote {
         }
         Err(ArchiveError::failed(
             name,
-            "other requests for it were under way, again and again",
+            "the write repeatedly conflicted with concurrent requests",
         ))
     }
 
@@ -259,13 +261,13 @@ impl Objects for Remote {
     fn read(&self, name: &str) -> Result<Bytes> {
         let path = self.path(name);
         let read = async { self.store.get(&path).await?.bytes().await };
-        self.ask(name, read)
+        self.run(name, read)
     }
 
     fn list(&self, folder: &str) -> Result<Vec<Listed>> {
         let path = self.path(folder);
         let listed = self.store.list(Some(&path)).try_collect::<Vec<_>>();
-        let listed = self.ask(folder, listed)?;
+        let listed = self.run(folder, listed)?;
         let mut found: Vec<Listed> = listed
             .into_iter()
             .filter_map(|meta| {
@@ -282,7 +284,7 @@ impl Objects for Remote {
     fn folders(&self, folder: &str) -> Result<Vec<String>> {
         let path = self.path(folder);
         let listed = self.store.list_with_delimiter(Some(&path));
-        let listed = self.ask(folder, listed)?;
+        let listed = self.run(folder, listed)?;
         let names = listed.common_prefixes.iter();
         let mut names: Vec<String> = names
             .filter_map(|path| path.filename().map(str::to_owned))

@@ -1,13 +1,14 @@
-//! A data folder out of an archive alone.
+//! Restores a data directory from an archive alone.
 //!
-//! Nothing is loaded on the way: the checkpoint files come as they are, but for their headers, which get the new lineage;
-//! the log after them is written as a server writes it. So a restore takes as long as the download, and the server that
-//! starts on the folder comes back as from a crash, and verifies the whole state then.
+//! The state is not loaded during a restore. Checkpoint files are copied unchanged except for their headers, which get
+//! the new lineage, and the log after them is written as a server would write it. A restore therefore takes about as
+//! long as the download. The server that starts on the directory recovers as it would after a crash, and verifies the
+//! whole state then.
 //!
-//! Several shards go back to the newest global snapshot that all of them can reach, into one folder.
+//! Several shards are restored into one directory, to the newest global snapshot that all of them can reach.
 //!
-//! The last entry of the log is new: it says who belongs to the restored cluster, which has no name yet. The same archive,
-//! point and members give the same folder, so every server can be restored by itself, at the same time.
+//! The restore appends one entry with the membership of the restored cluster, which has no ID yet. The same archive,
+//! target and members always give the same directory, so the servers can be restored independently and concurrently.
 
 pub use super::catalog::clusters;
 use super::plan::{self, Plan, Source};
@@ -28,37 +29,38 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Objects that are fetched at the same time: the way there is long, and each costs little.
+/// Number of objects fetched concurrently. Latency is high and each request is cheap.
 pub const AT_ONCE: usize = 8;
 
-/// Which cluster of an archive.
+/// Selects a cluster in an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
-    /// There must be no other.
+    /// The only cluster. Fails if there are several.
     Only,
-    /// The one that was archived last.
+    /// The most recently archived cluster.
     Newest,
     Named(ClusterId),
 }
 
-/// What is to be restored.
+/// The target of a restore.
 #[derive(Clone, Debug)]
 pub struct Wanted {
     pub cluster: Which,
     pub point: Point,
-    /// Who shall vote; `None`: those who did.
+    /// The voters of the restored cluster, or `None` to keep the original ones.
     pub voters: Option<BTreeSet<ServerId>>,
 }
 
 impl Wanted {
-    /// This can't be had, because of `what`; that point of that cluster can.
+    /// Returns the error for a target that cannot be restored because of `what`, with `cluster` and `point` as the
+    /// alternative.
     pub(super) fn incomplete(&self, what: String, cluster: Which, point: Point) -> ArchiveError {
         let mut left = Box::new(self.clone());
         (left.cluster, left.point) = (cluster, point);
         ArchiveError::Incomplete { what, left }
     }
 
-    /// Cluster and point, as `strata restore` is told them.
+    /// Formats the cluster and point as flags for `strata restore`.
     pub fn flags(&self) -> String {
         let to = match self.point {
             Point::Latest => "--to latest".into(),
@@ -73,14 +75,14 @@ impl Wanted {
     }
 }
 
-#[deprecated(note = "it is called RestoredCluster")]
+#[deprecated(note = "renamed to RestoredCluster")]
 pub type Restored = RestoredCluster;
 
-/// What was restored.
+/// A summary of a completed restore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoredCluster {
     pub cluster: ClusterId,
-    /// The global snapshot that several shards went back to; 0: there is one shard.
+    /// The global snapshot that was restored, or 0 if there is only one shard.
     pub snapshot: u64,
     pub index: Index,
     pub term: Term,
@@ -89,13 +91,13 @@ pub struct RestoredCluster {
     pub checkpoint: Index,
     pub members: Membership,
     pub bytes: u64,
-    /// The same of each shard but the first.
+    /// The summaries of the shards after the first.
     pub other_shards: Vec<RestoredCluster>,
-    /// What is damaged in the archive, and was not needed.
+    /// Damaged objects in the archive that the restore did not need.
     pub left_out: Vec<String>,
 }
 
-/// Restores into a folder, which is made if it is missing and must hold no data.
+/// Restores into a directory, which is created if necessary and must hold no data.
 pub fn restore_folder(
     objects: &dyn Objects,
     wanted: &Wanted,
@@ -104,7 +106,7 @@ pub fn restore_folder(
     let about = |error: OfflineError| ArchiveError::Refused(format!("{}: {error}", out.display()));
     if out.is_dir() {
         let found = RealDisk::open_shared(out).map_err(|error| about(error.into()))?;
-        offline::must_be_free(&found).map_err(about)?;
+        offline::ensure_empty(&found).map_err(about)?;
     }
     restore_onto(objects, wanted, || {
         let into = RealDisk::open_exclusive(out).map_err(|error| about(error.into()))?;
@@ -121,7 +123,7 @@ pub fn restore(
     restore_onto(objects, wanted, || Ok(into.clone()))
 }
 
-/// Nothing is opened before it is certain that there is something to put in.
+/// Restores onto the disk that `open` returns. It is called only once there is a state to restore.
 fn restore_onto(
     objects: &dyn Objects,
     wanted: &Wanted,
@@ -129,7 +131,7 @@ fn restore_onto(
 ) -> Result<RestoredCluster> {
     let (restored, left_out) = plan::follow(objects, wanted, |plan| {
         let into = open()?;
-        offline::must_be_free(into.as_ref())
+        offline::ensure_empty(into.as_ref())
             .map_err(|error| ArchiveError::Refused(error.to_string()))?;
         plan.fetch(objects, wanted, into)
     })?;
@@ -139,7 +141,7 @@ fn restore_onto(
     })
 }
 
-/// Has `restore` go on with what is left wherever something is missing; `lost` hears what that is.
+/// Calls `restore`, falling back to the remaining state whenever data is missing. Each loss is reported to `lost`.
 pub fn accepting_loss<T>(
     wanted: &Wanted,
     mut lost: impl FnMut(String),
@@ -158,7 +160,7 @@ pub fn accepting_loss<T>(
 }
 
 impl Plan {
-    /// Fetches everything and writes the folder.
+    /// Downloads all objects and writes the data directory.
     fn fetch(
         &self,
         objects: &dyn Objects,
@@ -211,16 +213,16 @@ impl Source {
                 .iter()
                 .map(|(_, bytes)| bytes.len() as u64)
                 .sum::<u64>();
-            for (_, mut piece) in read.into_iter().flat_map(|(pieces, _)| pieces) {
+            for (_, mut chunk) in read.into_iter().flat_map(|(pieces, _)| pieces) {
                 let wanted = end.0 + 1..=self.index;
-                piece.entries.retain(|entry| wanted.contains(&entry.index));
-                for entry in &piece.entries {
+                chunk.entries.retain(|entry| wanted.contains(&entry.index));
+                for entry in &chunk.entries {
                     end = follow(end, entry)?;
                     if entry.kind == EntryKind::Config {
                         members = read_members(entry)?;
                     }
                 }
-                log.append_to(shard, None, &piece.entries, None, piece.time_ms)?;
+                log.append_to(shard, None, &chunk.entries, None, chunk.time_ms)?;
             }
         }
         let members = settle(members, wanted.voters.as_ref());
@@ -237,9 +239,10 @@ impl Source {
             commit: index,
         };
         log.append_to(shard, None, &[last], Some(state), crate::server::now_ms())?;
-        // Not the same as of another cluster that had come as far, nor as for other members.
-        let for_whom = xxhash_rust::xxh3::xxh3_64(&members.encode());
-        let origin = Lineage(self.stock.manifest.lineage.0 ^ cluster.0 ^ for_whom);
+        // The lineage must differ from that of another cluster at the same index, and from a restore with other
+        // members.
+        let members_hash = xxhash_rust::xxh3::xxh3_64(&members.encode());
+        let origin = Lineage(self.stock.manifest.lineage.0 ^ cluster.0 ^ members_hash);
         Ok(RestoredCluster {
             cluster,
             snapshot: 0,
@@ -254,7 +257,7 @@ impl Source {
         })
     }
 
-    /// Writes the checkpoint files, and the manifest that makes the folder whole; returns their bytes.
+    /// Writes the checkpoint files and then the manifest, which completes the directory. Returns the files' total size.
     fn fetch_files(&self, objects: &dyn Objects, into: &dyn Disk, lineage: Lineage) -> Result<u64> {
         into.create_folder(checkpoint::FOLDER)
             .map_err(io_error(checkpoint::FOLDER))?;
@@ -283,7 +286,7 @@ impl Source {
             }
             let written = into.open(&file.name).and_then(|mut open| {
                 open.write_at(offset, &bytes)?;
-                // Whoever writes the last part makes all of them durable.
+                // The thread that writes the last part syncs the whole file.
                 match left.fetch_sub(1, Ordering::AcqRel) {
                     1 => open.sync(),
                     _ => Ok(()),
@@ -301,7 +304,7 @@ impl Source {
     }
 }
 
-/// The entry must be the next one.
+/// Checks that `entry` directly follows `end`, and returns its position.
 fn follow(end: (Index, Term), entry: &Entry) -> Result<(Index, Term)> {
     if entry.index != end.0 + 1 || entry.term < end.1 {
         let what = format!(
@@ -318,8 +321,8 @@ fn read_members(entry: &Entry) -> Result<Membership> {
         .map_err(|error| ArchiveError::corrupt("log", format!("entry {}: {error}", entry.index)))
 }
 
-/// Who belongs to the restored cluster. A change that was under way is as good as done; the cluster gets a name of its own,
-/// and its servers are where their configurations say.
+/// Returns the membership of the restored cluster. A joint membership is completed. The cluster ID and the addresses
+/// are dropped: the cluster gets a new ID, and its servers use their configured addresses.
 fn settle(members: Membership, voters: Option<&BTreeSet<ServerId>>) -> Membership {
     match voters {
         Some(voters) => Membership::of(voters.iter().copied()),

@@ -1,7 +1,7 @@
-//! What goes when a manifest is there: parts of files that it does not name, the log before its oldest restore point, and
-//! manifests of the past.
+//! Removes obsolete objects after a manifest is committed: parts of files that it does not list, the log before its
+//! oldest restore point, and old manifests.
 //!
-//! What a later leader archives is left alone, and so is whatever this program has not named.
+//! Objects of a later leader and objects with unrecognized names are left alone.
 
 use super::joined::{self, Joining};
 use super::layout::{self, LogPiece, Shard};
@@ -10,11 +10,11 @@ use super::{Manifest, Objects, Result};
 use crate::parallel::in_parallel;
 use std::collections::BTreeSet;
 
-/// Manifests that stay, for people who want to know how it came about.
+/// Number of recent manifests kept for troubleshooting.
 const MANIFESTS_KEPT: u64 = 3;
 
-/// Removes what `manifest`, the newest one, makes superfluous, and joins the log that has aged. `parts`: those that were there
-/// before its last checkpoint.
+/// Removes the objects that the newest `manifest` makes obsolete, and merges old log chunks. `parts` lists the parts
+/// that existed before its last checkpoint.
 pub fn sweep(
     objects: &dyn Objects,
     shard: &Shard,
@@ -43,8 +43,8 @@ pub fn sweep(
     in_parallel(&past, joining.at_once, |(piece, _)| {
         objects.remove(&shard.piece(*piece))
     })?;
-    for folder in joined::folders(objects, shard)? {
-        let all = joined::list(objects, &folder)?.into_iter();
+    for directory in joined::folders(objects, shard)? {
+        let all = joined::list(objects, &directory)?.into_iter();
         let (past, kept): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
         in_parallel(&past, joining.at_once, |object| {
             objects.remove(&object.name)
@@ -52,7 +52,7 @@ pub fn sweep(
         if !kept.is_empty() {
             break;
         }
-        objects.remove_folder(&folder)?;
+        objects.remove_folder(&directory)?;
     }
     for number in super::manifest::numbers(objects, shard)? {
         if number + MANIFESTS_KEPT <= manifest.number {

@@ -1,4 +1,5 @@
-//! Whether an archived cluster still runs: each leader notes where the servers hear each other, and they are asked there.
+//! Checks whether an archived cluster is still running, by querying the peer addresses that its leaders record in the
+//! archive.
 
 use super::remote::Requests;
 use super::{Objects, Result, catalog};
@@ -17,23 +18,24 @@ pub(super) fn note(objects: &dyn Objects, cluster: ClusterId, servers: &Servers)
     objects.put(&name(cluster), json.into())
 }
 
-/// The servers that say now that they belong to this cluster. Others may run where this machine does not reach them.
+/// Returns the servers that currently report belonging to this cluster. Others may be running but unreachable from
+/// here.
 fn servers(objects: &dyn Objects, cluster: ClusterId) -> Result<Servers> {
-    // No restore fails for want of it.
+    // A missing or invalid address list must not fail a restore.
     let noted = objects.read(&name(cluster)).unwrap_or_default();
     let noted: Servers = serde_json::from_slice(&noted).unwrap_or_default();
-    let asked = noted.into_iter().map(async |(id, address)| {
+    let queries = noted.into_iter().map(async |(id, address)| {
         (cluster_at(&address).await == Some(cluster)).then_some((id, address))
     });
-    let answers = Requests::new()?.wait(futures::future::join_all(asked));
-    Ok(answers.into_iter().flatten().collect())
+    let responses = Requests::new()?.wait(futures::future::join_all(queries));
+    Ok(responses.into_iter().flatten().collect())
 }
 
-/// The newest cluster of an archive, while it runs.
+/// The newest cluster in an archive, found to be still running.
 pub struct Running {
     pub cluster: ClusterId,
     pub lineage: Lineage,
-    /// The archive has an earlier cluster too.
+    /// Whether the archive also has an earlier cluster.
     pub has_predecessor: bool,
     servers: Servers,
 }

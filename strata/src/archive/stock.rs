@@ -1,4 +1,4 @@
-//! What an archive has of a shard, by the names of its objects, and which states that leads to.
+//! An inventory of a shard's archived objects, based on their names, and the states that they can restore.
 
 use super::entries::Entries;
 use super::layout::{LogObject, LogPiece, Shard};
@@ -10,21 +10,21 @@ use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Index};
 use std::collections::BTreeMap;
 
-/// See the module.
+/// The inventory of one shard's archived objects.
 pub struct Stock {
     pub shard: Shard,
     pub manifest: Manifest,
-    /// The newer part of the log.
+    /// The unmerged chunks, which are the newer part of the log.
     pub pieces: Vec<LogPiece>,
-    /// The older part, after [`Stock::look_back`].
+    /// The merged objects, which are the older part. Filled in by [`Stock::look_back`].
     pub joined: Vec<LogObject>,
-    /// What is wrong with manifests after this one.
+    /// The errors of any manifests newer than `manifest`.
     pub damaged: Vec<String>,
-    /// By global snapshot, its last entry. Those within joined objects are known when these were read.
+    /// The last entry of each global snapshot. Snapshots inside merged objects are added when those are read.
     pub(super) cuts: BTreeMap<u64, Index>,
 }
 
-/// What there is of each shard of a cluster, of which `first` is a manifest.
+/// Returns the inventory of each shard of a cluster. `first` is one of its manifests.
 pub fn stocks(objects: &dyn Objects, cluster: ClusterId, first: &Manifest) -> Result<Vec<Stock>> {
     let shards = 0..=first.bounds.len() as u32;
     shards
@@ -32,7 +32,7 @@ pub fn stocks(objects: &dyn Objects, cluster: ClusterId, first: &Manifest) -> Re
         .collect()
 }
 
-/// The newest global snapshot up to a time that all shards can go back to, with the last entry of each.
+/// Returns the newest global snapshot up to `until_ms` that all shards can restore, with each shard's last entry in it.
 pub fn newest_snapshot(stocks: &[Stock], until_ms: u64) -> Option<(u64, Vec<Index>)> {
     let spans: Vec<_> = stocks.iter().map(Stock::spans).collect();
     let mut known = stocks.first()?.cuts.range(..=until_ms).rev();
@@ -45,7 +45,7 @@ pub fn newest_snapshot(stocks: &[Stock], until_ms: u64) -> Option<(u64, Vec<Inde
     })
 }
 
-/// What a cluster would come back to: an index, or with several shards a global snapshot.
+/// Returns the newest restorable index or, with several shards, the newest restorable global snapshot.
 pub fn durable(objects: &dyn Objects, cluster: ClusterId) -> Result<u64> {
     let mut stocks = vec![Stock::read(objects, cluster, FIRST_SHARD)?];
     for number in 1..=stocks[0].manifest.bounds.len() as u32 {
@@ -67,8 +67,8 @@ fn reach(spans: &[(Index, Index)], from: Index) -> Index {
 impl Stock {
     pub fn read(objects: &dyn Objects, cluster: ClusterId, number: u32) -> Result<Self> {
         let shard = Shard::of(cluster, number);
-        let Manifests { sound, damaged, .. } = Manifests::read(objects, &shard)?;
-        let manifest = sound.ok_or_else(|| {
+        let Manifests { valid, damaged, .. } = Manifests::read(objects, &shard)?;
+        let manifest = valid.ok_or_else(|| {
             let none = || format!("shard {number} was not archived yet");
             ArchiveError::Refused(damaged.first().cloned().unwrap_or_else(none))
         })?;
@@ -83,16 +83,19 @@ impl Stock {
         })
     }
 
-    /// Lists the joined objects. After the pieces, so that none is overlooked that is joined meanwhile.
+    /// Lists the merged objects. This happens after listing the chunks, so that a concurrently merged chunk is not
+    /// missed.
     pub fn look_back(&mut self, objects: &dyn Objects) -> Result<()> {
         let folders = joined::folders(objects, &self.shard)?;
-        let listed = in_parallel(&folders, AT_ONCE, |folder| joined::list(objects, folder))?;
+        let listed = in_parallel(&folders, AT_ONCE, |directory| {
+            joined::list(objects, directory)
+        })?;
         self.joined = listed.into_iter().flatten().collect();
         self.joined.sort();
         Ok(())
     }
 
-    /// Goes on without these objects, and without the checkpoints that need them.
+    /// Excludes damaged objects and the checkpoints that depend on them.
     pub(super) fn leave_out(&mut self, is_damaged: impl Fn(&str) -> bool) {
         self.manifest.forget(&self.shard, &is_damaged);
         self.pieces
@@ -100,7 +103,7 @@ impl Stock {
         self.joined.retain(|object| !is_damaged(&object.name));
     }
 
-    /// All objects of the log, in its order.
+    /// Returns all log objects in log order.
     pub(super) fn log(&self) -> Vec<LogObject> {
         let pieces = self.pieces.iter().map(|piece| self.shard.object(*piece));
         let mut all: Vec<_> = self.joined.iter().cloned().chain(pieces).collect();
@@ -108,7 +111,7 @@ impl Stock {
         all
     }
 
-    /// The pieces of an object, and its bytes.
+    /// Downloads a log object and returns its decoded chunks and its raw bytes.
     pub(super) fn fetch(
         &self,
         objects: &dyn Objects,
@@ -116,16 +119,20 @@ impl Stock {
     ) -> Result<(Vec<(LogPiece, Entries)>, bytes::Bytes)> {
         let bytes = objects.read(&object.name)?;
         let pieces = object.decode(&bytes)?;
-        match pieces
+        if pieces
             .iter()
             .all(|(_, piece)| piece.lineage.fits(self.manifest.lineage))
         {
-            true => Ok((pieces, bytes)),
-            false => Err(ArchiveError::corrupt(&object.name, "of another history")),
+            Ok((pieces, bytes))
+        } else {
+            Err(ArchiveError::corrupt(
+                &object.name,
+                "it belongs to a different lineage",
+            ))
         }
     }
 
-    /// The stretches of the log without a gap, each from its first entry to its last.
+    /// Returns the contiguous ranges of the log, each as its first and last index.
     fn spans(&self) -> Vec<(Index, Index)> {
         let all = self
             .joined
@@ -144,12 +151,12 @@ impl Stock {
         spans
     }
 
-    /// How far the log leads on from a state.
+    /// Returns the last index that the log reaches without a gap from the state at `from`.
     pub fn reach(&self, from: Index) -> Index {
         reach(&self.spans(), from)
     }
 
-    /// The last entry that there is a sign of.
+    /// Returns the highest index in any log object or checkpoint.
     pub fn end(&self) -> Index {
         self.spans()
             .last()
@@ -157,7 +164,7 @@ impl Stock {
             .max(self.manifest.tip())
     }
 
-    /// The entries after this one that the log lacks, though it goes on behind them: from the first to the last.
+    /// Returns the gaps in the log after `index`, as inclusive ranges.
     pub fn gaps_after(&self, mut index: Index) -> Vec<(Index, Index)> {
         let mut gaps = Vec::new();
         for (first, last) in self.spans() {
@@ -169,7 +176,7 @@ impl Stock {
         gaps
     }
 
-    /// The newest checkpoint up to an index.
+    /// Returns the index of the newest checkpoint at or before `index`.
     pub(super) fn checkpoint_for(&self, index: Index) -> Option<Index> {
         let mut points = self.manifest.files.iter().map(|one| one.file.meta.index);
         points.rfind(|point| *point <= index)

@@ -1,5 +1,5 @@
-//! One behaviour, whatever the storage: a folder, HDFS (a mock of its HTTP interface), and the memory of the simulation.
-//! `harness/tests` has real servers of S3, `cluster/tests` a real HDFS.
+//! Conformance tests for the storage backends: a local directory, a mock of WebHDFS, and the in-memory storage.
+//! `harness/tests` covers real S3 servers, and `cluster/tests` a real HDFS.
 
 use super::objects::{Listed, MemoryObjects};
 use super::place::Place;
@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use tokio::net::TcpSocket;
 use tokio::runtime::Runtime;
 
-/// What every storage must do.
+/// Asserts the behaviour that every backend must have.
 fn conforms(objects: &dyn Objects) {
     let names = |folder: &str| -> Vec<(String, u64)> {
         let listed = objects.list(folder).unwrap().into_iter();
@@ -53,18 +53,18 @@ fn open(url: &str) -> Arc<dyn Objects> {
 }
 
 #[test]
-fn memory_and_folders_conform() {
+fn memory_and_local_directories_conform() {
     conforms(&MemoryObjects::default());
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("deep/archive");
     conforms(open(folder.to_str().unwrap()).as_ref());
-    // Nothing is made for who only looks.
+    // Opening for reading does not create the directory.
     let none = dir.path().join("none");
     let place = Place::parse(none.to_str().unwrap(), &|_| None).unwrap();
     assert!(place.open(false).is_err() && !none.exists());
 }
 
-/// Serves on loopback while the runtime lives.
+/// Serves `app` on loopback for the lifetime of the runtime.
 fn serve(runtime: &Runtime, app: axum::Router) -> String {
     let listener = runtime
         .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
@@ -74,7 +74,7 @@ fn serve(runtime: &Runtime, app: axum::Router) -> String {
     address.to_string()
 }
 
-/// A port that is taken, and refuses connections.
+/// Reserves a port that refuses connections.
 fn dead() -> (TcpSocket, String) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -82,11 +82,11 @@ fn dead() -> (TcpSocket, String) {
     (socket, address)
 }
 
-/// Two name nodes of this HDFS, and before them one that is dead.
+/// Runs a test against a mock HDFS with one dead name node followed by two live ones.
 fn with_hdfs(hdfs: Hdfs, test: impl FnOnce(&dyn Objects, &Mutex<Hdfs>, [String; 2])) {
     let (hdfs, runtime) = (Arc::new(Mutex::new(hdfs)), Runtime::new().unwrap());
     let app = axum::Router::new()
-        .fallback(answer)
+        .fallback(respond)
         .with_state(hdfs.clone());
     let nodes = [(); 2].map(|()| serve(&runtime, app.clone()));
     let (_port, dead) = dead();
@@ -99,7 +99,7 @@ fn with_hdfs(hdfs: Hdfs, test: impl FnOnce(&dyn Objects, &Mutex<Hdfs>, [String; 
     let is_unfinished = |name: &String| name.starts_with("/backup/strata/unfinished/");
     assert!(
         seen.written.iter().all(is_unfinished),
-        "a file was seen before it was whole"
+        "a file was visible before it was complete"
     );
     assert!(
         !seen.files.keys().any(is_unfinished),
@@ -108,7 +108,7 @@ fn with_hdfs(hdfs: Hdfs, test: impl FnOnce(&dyn Objects, &Mutex<Hdfs>, [String; 
 }
 
 #[test]
-fn hdfs_conforms_also_of_an_old_version() {
+fn hdfs_conforms_including_old_versions() {
     for is_old in [false, true] {
         with_hdfs(
             Hdfs {
@@ -150,7 +150,7 @@ fn whichever_name_node_is_active_is_found() {
 }
 
 #[test]
-fn what_a_failed_write_leaves_in_hdfs_goes_at_once_or_when_it_is_old() {
+fn leftovers_of_failed_hdfs_writes_are_removed_at_once_or_when_old() {
     with_hdfs(
         Hdfs {
             is_full: true,
@@ -177,10 +177,10 @@ fn what_a_failed_write_leaves_in_hdfs_goes_at_once_or_when_it_is_old() {
 }
 
 #[test]
-fn s3_is_asked_again_after_a_conflict_and_needs_no_bulk_delete() {
-    // Conflicts that are still to come, and whether the object is there.
+fn s3_retries_after_a_conflict_and_needs_no_bulk_delete() {
+    // The number of conflicts still to return, and whether the object exists.
     let state = Arc::new(Mutex::new((2, false)));
-    let answer = async |State(state): State<Arc<Mutex<(u32, bool)>>>, method: Method, _: Bytes| {
+    let respond = async |State(state): State<Arc<Mutex<(u32, bool)>>>, method: Method, _: Bytes| {
         let mut state = state.lock().unwrap();
         let status;
         (status, *state) = match (method.as_str(), *state) {
@@ -197,7 +197,7 @@ fn s3_is_asked_again_after_a_conflict_and_needs_no_bulk_delete() {
     let address = serve(
         &runtime,
         axum::Router::new()
-            .fallback(answer)
+            .fallback(respond)
             .with_state(state.clone()),
     );
     let environment = |name: &str| match name {
@@ -215,20 +215,20 @@ fn s3_is_asked_again_after_a_conflict_and_needs_no_bulk_delete() {
     assert_eq!(*state.lock().unwrap(), (0, false));
 }
 
-/// Name nodes and data nodes that answer as those of Hadoop 3.5 do, and are as strict as HttpFS.
+/// Mock name nodes and data nodes that respond like Hadoop 3.5 and are as strict as HttpFS.
 #[derive(Default)]
 struct Hdfs {
     files: BTreeMap<String, Bytes>,
     folders: BTreeSet<String>,
-    /// Names under which bytes arrived.
+    /// The paths to which data was written.
     written: Vec<String>,
-    /// A data node that is named unless it is excluded.
+    /// A dead data node that the name node redirects to unless it is excluded.
     dead: Option<String>,
     standby: Vec<String>,
     is_full: bool,
-    /// It lists all at once, and renames without options.
+    /// Whether to act like an old version, without batched listings and rename options.
     is_old: bool,
-    /// Of all files.
+    /// The modification time of all files.
     time_ms: u64,
 }
 
@@ -283,7 +283,7 @@ impl Hdfs {
     }
 }
 
-async fn answer(
+async fn respond(
     State(hdfs): State<Arc<Mutex<Hdfs>>>,
     method: Method,
     uri: Uri,
@@ -313,9 +313,10 @@ async fn answer(
                 hdfs.make_folder(folder);
                 hdfs.written.push(path.to_owned());
                 hdfs.files.insert(path.to_owned(), body);
-                match hdfs.is_full {
-                    true => exception(StatusCode::FORBIDDEN, "DSQuotaExceededException"),
-                    false => StatusCode::CREATED.into_response(),
+                if hdfs.is_full {
+                    exception(StatusCode::FORBIDDEN, "DSQuotaExceededException")
+                } else {
+                    StatusCode::CREATED.into_response()
                 }
             }
             _ => hdfs.files[path].clone().into_response(),
@@ -332,7 +333,7 @@ async fn answer(
         let to = format!("http://{host}/datanode{path}");
         (StatusCode::TEMPORARY_REDIRECT, [("location", to)]).into_response()
     };
-    let said = |yes: bool| axum::Json(json!({"boolean": yes})).into_response();
+    let boolean_response = |yes: bool| axum::Json(json!({"boolean": yes})).into_response();
     let is_there = hdfs.files.contains_key(path);
     let found = match (method.as_str(), value("op").unwrap().as_str()) {
         ("PUT", "CREATE") => {
@@ -354,16 +355,18 @@ async fn answer(
         ("GET", "LISTSTATUS_BATCH") => hdfs.list(path, &value("startafter").unwrap_or_default()),
         ("PUT", "MKDIRS") => {
             hdfs.make_folder(path);
-            Some(said(true))
+            Some(boolean_response(true))
         }
         ("PUT", "RENAME") if value("renameoptions").is_some() && !hdfs.is_old => {
             let to = value("destination").unwrap();
             hdfs.files.remove(&to);
             hdfs.rename(path, &to).then(|| ().into_response())
         }
-        ("PUT", "RENAME") => Some(said(hdfs.rename(path, &value("destination").unwrap()))),
-        ("DELETE", "DELETE") => Some(said(hdfs.files.remove(path).is_some())),
-        other => panic!("{other:?} is not asked"),
+        ("PUT", "RENAME") => Some(boolean_response(
+            hdfs.rename(path, &value("destination").unwrap()),
+        )),
+        ("DELETE", "DELETE") => Some(boolean_response(hdfs.files.remove(path).is_some())),
+        other => panic!("unexpected request {other:?}"),
     };
     found.unwrap_or_else(|| exception(StatusCode::NOT_FOUND, "FileNotFoundException"))
 }

@@ -1,4 +1,4 @@
-//! A leader that archives into memory, and what comes back from there.
+//! Tests in which a leader archives to in-memory storage and is restored from it.
 
 mod damage;
 mod history;
@@ -14,7 +14,7 @@ use crate::log::Segments;
 use crate::machine::Machine;
 use crate::offline::Point;
 use crate::raft;
-use crate::replica::tests::{carry_out, config};
+use crate::replica::tests::{config, run_step};
 use crate::replica::{ArchiveTrigger, Config, Effect, Input, Replica, Retention};
 use crate::store;
 use crate::types::{ClusterId, ServerId};
@@ -50,14 +50,14 @@ fn writer(objects: &MemoryObjects) -> Writer {
 }
 
 impl Leader {
-    fn of(replica: Replica, objects: &MemoryObjects) -> Self {
+    fn from_replica(replica: Replica, objects: &MemoryObjects) -> Self {
         let mut leader = Self {
             replica,
             writers: [writer(objects), writer(objects)],
             now_ms: 0,
             tickets: 0,
         };
-        leader.pass(2_000);
+        leader.advance(2_000);
         leader
     }
 
@@ -69,13 +69,13 @@ impl Leader {
             vec![],
             1,
         );
-        Self::of(replica.unwrap(), objects)
+        Self::from_replica(replica.unwrap(), objects)
     }
 
     fn take(&mut self, input: Input) {
         let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
-            for effect in carry_out(&mut self.replica, input) {
+            for effect in run_step(&mut self.replica, input) {
                 if let Effect::Archive(order) = effect {
                     let lane = usize::from(order.work.lane() == Lane::Log);
                     let report = self.writers[lane].carry_out(*order, self.now_ms);
@@ -85,7 +85,7 @@ impl Leader {
         }
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn advance(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while self.now_ms < end {
             self.now_ms += 10;
@@ -120,8 +120,8 @@ fn latest() -> Wanted {
     }
 }
 
-/// A server on what the archive gives, and what was said of it.
-fn back(
+/// Restores from the archive and starts a replica on the result. Also returns the restore's summary.
+fn restore_replica(
     objects: &dyn super::Objects,
     wanted: &Wanted,
 ) -> Result<(Replica, RestoredCluster), String> {
@@ -132,7 +132,7 @@ fn back(
         keep: Keep::default(),
     };
     let segments = Segments::of(1 << 20);
-    // A later start than any of the lost servers'.
+    // Use a higher boot number than any of the lost servers.
     let opened = store::open_as(ServerId(1), disk, segments, 1_000, policy, 1);
     let recovered = opened
         .and_then(store::Opened::load)
@@ -153,14 +153,14 @@ fn value(replica: &Replica, key: &str) -> Option<String> {
 }
 
 #[test]
-fn what_was_archived_comes_back_as_a_cluster_of_its_own() {
+fn an_archive_is_restored_as_a_new_cluster() {
     let objects = MemoryObjects::default();
     let mut leader = Leader::new(&objects);
     for round in 0..40 {
         leader.put(&format!("key{}", round % 7), &format!("value{round}"));
-        leader.pass(70);
+        leader.advance(70);
     }
-    leader.pass(EVERY_MS + 10);
+    leader.advance(EVERY_MS + 10);
     let status = leader.status();
     assert_eq!(
         (status.state.as_str(), status.lag_entries, status.lag_ms),
@@ -168,7 +168,7 @@ fn what_was_archived_comes_back_as_a_cluster_of_its_own() {
     );
     assert!(status.checkpoints >= 3, "{status:?}");
 
-    let (replica, restored) = back(&objects, &latest()).unwrap();
+    let (replica, restored) = restore_replica(&objects, &latest()).unwrap();
     assert_eq!(restored.index, leader.replica.machine().applied());
     assert_eq!(restored.cluster, ClusterId(7));
     for key in 0..7 {
@@ -177,20 +177,20 @@ fn what_was_archived_comes_back_as_a_cluster_of_its_own() {
     }
     assert_eq!(replica.cluster(), None);
 
-    // It goes on under another name, into the same archive.
-    let mut next = Leader::of(replica, &objects);
+    // The restored cluster continues under a new ID, in the same archive.
+    let mut next = Leader::from_replica(replica, &objects);
     assert_eq!(next.replica.cluster(), Some(ClusterId(8)));
-    // Its clock began anew; that of the first one had not come as far.
-    next.pass(60_000);
+    // Its clock restarted at 0, so advance it past the first cluster's.
+    next.advance(60_000);
     next.put("after", "the loss");
-    next.pass(EVERY_MS + 10);
-    let error = back(&objects, &latest()).err().unwrap();
+    next.advance(EVERY_MS + 10);
+    let error = restore_replica(&objects, &latest()).err().unwrap();
     assert!(error.contains("there are several clusters"), "{error}");
     let newest = Wanted {
         cluster: Which::Newest,
         ..latest()
     };
-    let (again, _) = back(&objects, &newest).unwrap();
+    let (again, _) = restore_replica(&objects, &newest).unwrap();
     assert_eq!(value(&again, "after").as_deref(), Some("the loss"));
     assert_eq!(value(&again, "key4"), value(&leader.replica, "key4"));
 }
@@ -203,35 +203,35 @@ fn any_index_since_the_oldest_restore_point_can_be_reached_and_other_servers_nam
     for round in 0..60 {
         leader.put("key", &format!("value{round}"));
         written.push((leader.replica.machine().applied(), leader.now_ms, round));
-        leader.pass(50);
+        leader.advance(50);
     }
-    leader.pass(EVERY_MS + 10);
+    leader.advance(EVERY_MS + 10);
     for &(index, _, round) in &written[45..] {
         let wanted = Wanted {
             point: Point::Index(index),
             voters: Some([1, 2, 3, 4, 5].map(ServerId).into()),
             ..latest()
         };
-        let (replica, restored) = back(&objects, &wanted).unwrap();
+        let (replica, restored) = restore_replica(&objects, &wanted).unwrap();
         assert_eq!(restored.index, index);
         assert_eq!(value(&replica, "key"), Some(format!("value{round}")));
         assert_eq!(replica.raft().members().voters.len(), 5);
     }
     let at = |time_ms| {
         let point = Point::Time(time_ms);
-        back(&objects, &Wanted { point, ..latest() })
+        restore_replica(&objects, &Wanted { point, ..latest() })
     };
     let (_, time_ms, round) = written[55];
     let (replica, _) = at(time_ms + 2 * EVERY_MS).unwrap();
     let found: u64 = value(&replica, "key").unwrap()[5..].parse().unwrap();
     assert!((round..round + 4).contains(&found), "{found}");
-    assert!(at(1).err().unwrap().contains("nothing as old is kept"));
-    // What no kept point needs is gone.
+    assert!(at(1).err().unwrap().contains("no state that old is kept"));
+    // Objects that no retained restore point needs have been removed.
     assert!(objects.names().len() < 60, "{:?}", objects.names());
 }
 
 #[test]
-fn an_archive_that_is_away_stops_no_write_and_a_checkpoint_closes_the_gap() {
+fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
     let objects = MemoryObjects::default();
     let mut config = archiving(7);
     config.retention = Retention::Discard;
@@ -243,15 +243,15 @@ fn an_archive_that_is_away_stops_no_write_and_a_checkpoint_closes_the_gap() {
         vec![],
         1,
     );
-    let mut leader = Leader::of(replica.unwrap(), &objects);
+    let mut leader = Leader::from_replica(replica.unwrap(), &objects);
     leader.put("early", "kept");
-    leader.pass(EVERY_MS + 10);
+    leader.advance(EVERY_MS + 10);
     let before = leader.status().index;
 
     objects.cut_off(true);
     for round in 0..100 {
         leader.put("key", &format!("{round}{}", "x".repeat(200)));
-        // Its checkpoints are written at once: the log may go.
+        // Complete each checkpoint immediately, so that the log can be compacted.
         let meta = crate::types::SnapshotMeta {
             index: leader.replica.machine().applied(),
             term: leader.replica.raft().term(),
@@ -264,7 +264,7 @@ fn an_archive_that_is_away_stops_no_write_and_a_checkpoint_closes_the_gap() {
             oldest: 0,
             millis: 0.0,
         });
-        leader.pass(20);
+        leader.advance(20);
     }
     let away = leader.status();
     assert_eq!((away.state.as_str(), away.index), ("failing", before));
@@ -272,14 +272,14 @@ fn an_archive_that_is_away_stops_no_write_and_a_checkpoint_closes_the_gap() {
     assert!(away.error.is_some() && leader.replica.raft().first_index() > before + 1);
 
     objects.cut_off(false);
-    leader.pass(10_000);
+    leader.advance(10_000);
     let status = leader.status();
     assert_eq!(
         (status.state.as_str(), status.lag_entries),
         ("archiving", 0)
     );
     assert_eq!((status.gaps, status.missing), (1, None));
-    let (replica, _) = back(&objects, &latest()).unwrap();
+    let (replica, _) = restore_replica(&objects, &latest()).unwrap();
     assert_eq!(value(&replica, "key"), value(&leader.replica, "key"));
     assert_eq!(value(&replica, "early").as_deref(), Some("kept"));
     let wanted = Wanted {
@@ -287,7 +287,7 @@ fn an_archive_that_is_away_stops_no_write_and_a_checkpoint_closes_the_gap() {
         ..latest()
     };
     assert!(
-        back(&objects, &wanted)
+        restore_replica(&objects, &wanted)
             .err()
             .unwrap()
             .contains("can't be reached")
@@ -295,18 +295,18 @@ fn an_archive_that_is_away_stops_no_write_and_a_checkpoint_closes_the_gap() {
 }
 
 #[test]
-fn wherever_archiving_breaks_off_what_counted_as_archived_comes_back() {
+fn everything_reported_as_archived_is_restorable_after_any_interruption() {
     for changes in 0..40 {
         let objects = MemoryObjects::default();
         let mut leader = Leader::new(&objects);
         objects.cut_off_after(changes);
         for round in 0..40 {
             leader.put(&format!("key{}", round % 5), &format!("value{round}"));
-            leader.pass(60);
+            leader.advance(60);
         }
         let claimed = leader.status().index;
         objects.cut_off(false);
-        let (_, restored) = back(&objects, &latest()).unwrap();
+        let (_, restored) = restore_replica(&objects, &latest()).unwrap();
         assert!(
             restored.index >= claimed,
             "{changes}: {} < {claimed}",
@@ -316,18 +316,18 @@ fn wherever_archiving_breaks_off_what_counted_as_archived_comes_back() {
 }
 
 #[test]
-fn damage_is_found_with_its_object() {
+fn damage_is_reported_with_its_object() {
     let objects = MemoryObjects::default();
     let mut leader = Leader::new(&objects);
     leader.put("key", "value");
-    leader.pass(3_000);
+    leader.advance(3_000);
     leader.put("key", "later");
-    leader.pass(EVERY_MS + 10);
+    leader.advance(EVERY_MS + 10);
     let names = objects.names();
     for name in &names {
         objects.damage(name, 30);
         let findings = super::verify::verify(&objects);
-        let told = match findings {
+        let error_text = match findings {
             Ok(findings) => findings
                 .iter()
                 .find_map(|finding| finding.state.clone().err())
@@ -336,13 +336,13 @@ fn damage_is_found_with_its_object() {
         };
         let superseded = name.contains("/manifest/") && *name != newest(&names);
         assert_eq!(
-            told.contains(name.as_str()),
+            error_text.contains(name.as_str()),
             !superseded,
-            "{name}: {told:?}"
+            "{name}: {error_text:?}"
         );
         objects.damage(name, 30);
     }
-    assert!(back(&objects, &latest()).is_ok());
+    assert!(restore_replica(&objects, &latest()).is_ok());
 }
 
 fn newest(names: &[String]) -> String {
@@ -351,11 +351,11 @@ fn newest(names: &[String]) -> String {
 }
 
 #[test]
-fn of_two_leaders_the_earlier_one_stops() {
+fn the_earlier_of_two_leaders_stops_archiving() {
     let objects = MemoryObjects::default();
     let mut earlier = Leader::new(&objects);
     earlier.put("key", "first");
-    earlier.pass(EVERY_MS + 10);
+    earlier.advance(EVERY_MS + 10);
     let name = earlier.replica.cluster().unwrap();
     let shard = super::layout::Shard::of(name, 0);
     let mut manifest = super::Manifest::newest(&objects, &shard).unwrap().unwrap();
@@ -369,7 +369,7 @@ fn of_two_leaders_the_earlier_one_stops() {
     )
     .unwrap();
     earlier.put("key", "second");
-    earlier.pass(2_000);
+    earlier.advance(2_000);
     let status = earlier.status();
     assert_eq!(status.state, "stopped");
     assert!(status.error.unwrap().contains("n2 archives in term"));

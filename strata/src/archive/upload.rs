@@ -1,7 +1,7 @@
-//! A checkpoint file on its way into an archive: written like a file, kept as objects of [`PART_BYTES`].
+//! Uploads a checkpoint file. It is written like a file and stored as objects of [`PART_BYTES`].
 //!
-//! Each part is sent as soon as it is full, and sent again as long as there is patience, so an archive that is away for a
-//! while costs what had not arrived, and memory holds one part.
+//! Each part is sent as soon as it is full, and retried until a timeout. A temporary outage therefore only repeats the
+//! current part, and only one part is held in memory.
 
 use super::manifest::Part;
 use super::{ArchiveError, Result};
@@ -11,14 +11,14 @@ use std::io;
 use std::time::{Duration, Instant};
 
 pub const PART_BYTES: usize = 16 << 20;
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 type Put<'a> = dyn Fn(usize, Bytes) -> Result<()> + Sync + 'a;
 
-/// See the module.
+/// A checkpoint file that is being uploaded.
 pub struct Upload<'a> {
-    /// Stores the part of this number.
+    /// Stores the part with the given number.
     put: &'a Put<'a>,
     buffer: Vec<u8>,
     sent: u64,
@@ -35,7 +35,7 @@ impl<'a> Upload<'a> {
         }
     }
 
-    /// Sends what is left; the file is whole.
+    /// Sends the last part and completes the file.
     pub fn finish(mut self) -> Result<Vec<Part>> {
         if !self.buffer.is_empty() {
             self.send()?;
@@ -55,18 +55,20 @@ impl<'a> Upload<'a> {
     }
 }
 
-/// Tries again what storage failed to do, less and less often, until so much time has passed.
-pub fn patiently<T>(patience: Duration, mut act: impl FnMut() -> Result<T>) -> Result<T> {
+/// Retries failed storage requests with exponential backoff, until the timeout has passed.
+pub fn with_retries<T>(retry_timeout: Duration, mut act: impl FnMut() -> Result<T>) -> Result<T> {
     let began = Instant::now();
-    let mut pause = FIRST_PAUSE;
+    let mut pause = MIN_BACKOFF;
     loop {
         match act() {
-            Err(error @ ArchiveError::Failed { .. }) if began.elapsed() + pause <= patience => {
-                if pause == FIRST_PAUSE {
-                    tracing::error!("the archive is failing, and is tried again: {error}");
+            Err(error @ ArchiveError::Failed { .. })
+                if began.elapsed() + pause <= retry_timeout =>
+            {
+                if pause == MIN_BACKOFF {
+                    tracing::error!("the archive is failing; retrying: {error}");
                 }
                 std::thread::sleep(pause);
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                pause = (pause * 2).min(MAX_BACKOFF);
             }
             other => return other,
         }
@@ -97,7 +99,7 @@ impl DiskFile for Upload<'_> {
         Ok(())
     }
 
-    /// Objects are durable when they are there.
+    /// Does nothing, because an object is durable as soon as it exists.
     fn sync(&mut self) -> io::Result<()> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Reads every byte of an archive and says what is wrong with it.
+//! Verifies every byte of an archive.
 
 use super::catalog::{Catalog, NONE};
 use super::layout::LogObject;
@@ -11,16 +11,16 @@ use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Index};
 use std::collections::BTreeSet;
 
-/// What was found.
+/// The result of verifying an archive.
 #[derive(Debug, Default)]
 pub struct Verified {
-    /// Sound and broken.
+    /// The findings, good and bad.
     pub findings: Vec<Finding>,
-    /// What the storage did not give, and why: it may be either.
+    /// The items that could not be fetched, with the error. Their condition is unknown.
     pub not_reached: Vec<(String, ArchiveError)>,
 }
 
-/// All findings, sound and broken; an error if anything was not reached.
+/// Returns all findings, good and bad. Fails if anything could not be fetched.
 pub fn verify(objects: &dyn Objects) -> Result<Vec<Finding>> {
     let Verified {
         findings,
@@ -32,7 +32,7 @@ pub fn verify(objects: &dyn Objects) -> Result<Vec<Finding>> {
 }
 
 impl Verified {
-    /// Only a place that can't be listed, or holds no archive, is an error.
+    /// Verifies an archive. Fails only if the location cannot be listed or holds no archive.
     pub fn of(objects: &dyn Objects) -> Result<Self> {
         let mut verified = Self::default();
         verified.clusters(objects, None)?;
@@ -45,9 +45,10 @@ impl Verified {
                 verified.note(&name, 0, Err(error));
             }
         }
-        match verified.findings.is_empty() && verified.not_reached.is_empty() {
-            true => Err(ArchiveError::Refused(NONE.into())),
-            false => Ok(verified),
+        if verified.findings.is_empty() && verified.not_reached.is_empty() {
+            Err(ArchiveError::Refused(NONE.into()))
+        } else {
+            Ok(verified)
         }
     }
 
@@ -67,7 +68,7 @@ impl Verified {
         self.note(what, 0, Err(ArchiveError::Refused(why)));
     }
 
-    /// `named`: the restore point whose objects these are.
+    /// Verifies all clusters. `named` is set if the objects belong to a named restore point.
     fn clusters(&mut self, objects: &dyn Objects, named: Option<&str>) -> Result<()> {
         let catalog = Catalog::read(objects)?;
         let name = |cluster: ClusterId| named.map_or(cluster.to_string(), str::to_owned);
@@ -83,82 +84,87 @@ impl Verified {
         }
         for (cluster, manifest) in catalog.clusters {
             for shard in 0..=manifest.bounds.len() as u32 {
-                let whose = match manifest.bounds.is_empty() {
-                    true => name(cluster),
-                    false => format!("{}, shard {shard}", name(cluster)),
+                let label = if manifest.bounds.is_empty() {
+                    name(cluster)
+                } else {
+                    format!("{}, shard {shard}", name(cluster))
                 };
                 let stock = || {
                     let mut stock = Stock::read(objects, cluster, shard)?;
                     stock.look_back(objects).map(|()| stock)
                 };
-                let read = self.files(objects, &whose, &stock);
+                let read = self.files(objects, &label, &stock);
                 if let Err(error) =
-                    read.and_then(|()| self.log(objects, &whose, &stock, named.is_some()))
+                    read.and_then(|()| self.log(objects, &label, &stock, named.is_some()))
                 {
-                    self.note(&whose, 0, Err(error));
+                    self.note(&label, 0, Err(error));
                 }
             }
         }
         Ok(())
     }
 
-    /// A cluster that runs removes objects meanwhile: what is wrong counts if a second `look` finds that it is still needed.
+    /// Verifies a shard's checkpoint files. A running cluster may remove objects concurrently, so an error counts only
+    /// if a second listing shows that the object is still needed.
     fn files(
         &mut self,
         objects: &dyn Objects,
-        whose: &str,
-        look: &dyn Fn() -> Result<Stock>,
+        label: &str,
+        list: &dyn Fn() -> Result<Stock>,
     ) -> Result<()> {
         let Stock {
             shard,
             manifest,
             damaged,
             ..
-        } = look()?;
+        } = list()?;
         for why in damaged {
-            self.broken(&format!("{whose}: manifest"), why);
+            self.broken(&format!("{label}: manifest"), why);
         }
         let read = in_parallel(&manifest.files, AT_ONCE, |file| {
             let read = (0..file.parts.len())
                 .try_for_each(|part| file.read(objects, &shard, part).map(drop));
             Ok::<_, ArchiveError>(read)
         })?;
-        let needed = look()?.manifest.files;
+        let needed = list()?.manifest.files;
         let mut bases = BTreeSet::from([0]);
         for (archived, read) in manifest.files.iter().zip(read) {
             let file = &archived.file;
-            let state = read.and_then(|()| match bases.contains(&file.base) {
-                true => Ok(format!("{} parts", archived.parts.len())),
-                false => Err(ArchiveError::Refused(format!(
-                    "its base, {}, can't be restored",
-                    file.base
-                ))),
+            let state = read.and_then(|()| {
+                if bases.contains(&file.base) {
+                    Ok(format!("{} parts", archived.parts.len()))
+                } else {
+                    Err(ArchiveError::Refused(format!(
+                        "its base, {}, can't be restored",
+                        file.base
+                    )))
+                }
             });
             if matches!(state, Ok(_) | Err(ArchiveError::Failed { .. })) {
                 bases.insert(file.meta.index);
             }
             if state.is_ok() || needed.contains(archived) {
-                self.note(&format!("{whose}: {}", file.describe()), file.bytes, state);
+                self.note(&format!("{label}: {}", file.describe()), file.bytes, state);
             }
         }
         Ok(())
     }
 
-    /// A named restore point has the log after its last checkpoint only.
+    /// Verifies a shard's log. A named restore point only has the log after its last checkpoint.
     fn log(
         &mut self,
         objects: &dyn Objects,
-        whose: &str,
-        look: &dyn Fn() -> Result<Stock>,
+        label: &str,
+        list: &dyn Fn() -> Result<Stock>,
         is_named: bool,
     ) -> Result<()> {
-        let (what, stock) = (format!("{whose}: log"), look()?);
+        let (what, stock) = (format!("{label}: log"), list()?);
         let log = stock.log();
         let read = in_parallel(&log, AT_ONCE, |object| match stock.fetch(objects, object) {
             Err(error @ ArchiveError::Failed { .. }) => Err(error),
             read => Ok(read.map(|(_, bytes)| bytes.len() as u64)),
         })?;
-        let now = look()?;
+        let now = list()?;
         let (needed, before, mut bytes) = (now.log(), self.findings.len(), 0);
         for (object, read) in log.iter().zip(read) {
             let (first, last) = (object.span.first, object.span.last);
@@ -180,9 +186,10 @@ impl Verified {
             .into_iter()
             .filter(|gap| still.contains(gap))
         {
-            match was_never_archived(&now, &needed, (first, last)) {
-                true => state += &format!("; {first} to {last} were archived in a checkpoint only"),
-                false => self.broken(&what, format!("the log from {first} to {last} is missing")),
+            if was_never_archived(&now, &needed, (first, last)) {
+                state += &format!("; {first} to {last} were archived in a checkpoint only")
+            } else {
+                self.broken(&what, format!("the log from {first} to {last} is missing"))
             }
         }
         if self.findings.len() == before {
@@ -192,17 +199,18 @@ impl Verified {
     }
 }
 
-/// Whether a leader left this gap, and a checkpoint has closed it.
+/// Returns whether a leader skipped these entries and a checkpoint closed the gap.
 fn was_never_archived(stock: &Stock, log: &[LogObject], (first, last): (Index, Index)) -> bool {
     let mut noted = stock.manifest.missing.clone();
     noted.sort_unstable();
-    let unexplained = noted
-        .iter()
-        .fold(first, |next, (from, to)| match *from <= next {
-            true => next.max(to + 1),
-            false => next,
-        });
-    // A new leader goes on from a checkpoint that is ahead of the log. Earlier versions did not note that.
+    let unexplained = noted.iter().fold(first, |next, (from, to)| {
+        if *from <= next {
+            next.max(to + 1)
+        } else {
+            next
+        }
+    });
+    // A new leader continues from a checkpoint that is ahead of the log. Earlier versions did not record that gap.
     let next = log.iter().find(|object| object.span.first == last + 1);
     let mut files = stock.manifest.files.iter();
     unexplained > last

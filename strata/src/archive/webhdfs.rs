@@ -1,11 +1,11 @@
-//! HDFS, through the HTTP interface of its name nodes (WebHDFS, Hadoop 2 and later).
+//! Storage in HDFS, through the WebHDFS API of its name nodes (Hadoop 2 and later).
 //!
-//! A file that is written there can be seen before it is whole. So each is written under a name of its own, and moved to
-//! its place, which HDFS does at once or not at all; it moves none onto one that is there. The name node answers requests
-//! for bytes with the place where they are to be sent, or fetched.
+//! An HDFS file is visible before it is complete, so each object is written under a temporary name and then renamed. A
+//! rename is atomic, and by default fails if the target exists. The name node redirects reads and writes to a data
+//! node.
 //!
-//! Of several name nodes, the next is asked when one stands by or does not answer. A name node goes on naming a dead data node for
-//! ten minutes; so those that failed are remembered, and it is asked for another one.
+//! With several name nodes, the next is tried if one is on standby or does not respond. A name node keeps redirecting
+//! to a dead data node for ten minutes, so failed data nodes are remembered and excluded.
 
 use super::objects::Listed;
 use super::remote::Requests;
@@ -19,45 +19,47 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-const CONNECT: Duration = Duration::from_secs(5);
-const REQUEST: Duration = Duration::from_secs(30);
-/// Where files are until they are whole.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The directory for files that are still being written.
 const UNFINISHED: &str = "unfinished";
-/// Nobody writes an unfinished file of this age any more.
+/// Age at which an unfinished file is considered abandoned.
 const ABANDONED_MS: u64 = 600_000;
-/// A data node that failed is avoided for so long.
-const AVOIDED: Duration = Duration::from_secs(60);
-/// Data nodes that are tried for one object.
-const TRIES: usize = 4;
-/// The name node is asked so often for one that is not avoided. It chooses by chance, and can't tell apart those of one machine.
-const DRAWS: usize = 12;
-/// A file takes a whole block of a quota while it is written. HDFS has no smaller blocks than this.
-const LEAST_BLOCK: usize = 1 << 20;
+/// How long a failed data node is avoided.
+const AVOID_DURATION: Duration = Duration::from_secs(60);
+/// Maximum number of data nodes tried for one object.
+const MAX_DATA_NODE_ATTEMPTS: usize = 4;
+/// Maximum requests for a data node that is not avoided. The name node chooses at random, and cannot distinguish data
+/// nodes on the same machine.
+const MAX_REDIRECT_REQUESTS: usize = 12;
+/// The smallest HDFS block size. A file uses a whole block of the quota while it is being written.
+const MIN_BLOCK_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// `http://host:port/webhdfs/v1`
+    /// The first name node's base URL, as in `http://host:port/webhdfs/v1`.
     pub base: String,
-    /// The same of the other name nodes.
+    /// The base URLs of the other name nodes.
     pub others: Vec<String>,
     pub folder: String,
-    /// On whose behalf, where HDFS believes what it is told (simple authentication).
+    /// The user name for simple authentication.
     pub user: Option<String>,
 }
 
-/// See the module.
+/// Archive storage in HDFS.
 pub struct WebHdfs {
     address: Address,
     client: Client,
     requests: Requests,
     name_nodes: Vec<Url>,
-    /// The one that answered last.
+    /// Index of the name node that responded last.
     active: AtomicUsize,
-    /// Data nodes by `host:port`: when each failed, and its IP address, by which the name node knows it.
+    /// Failed data nodes by `host:port`, with the time of the failure and the IP address by which the name node knows
+    /// them.
     avoided: Mutex<BTreeMap<String, (Instant, Option<String>)>>,
 }
 
-/// One operation of WebHDFS on an object.
+/// A WebHDFS operation on an object.
 #[derive(Clone, Copy)]
 struct Operation<'a> {
     op: &'a str,
@@ -70,9 +72,9 @@ enum Reply {
     Redirect(Url),
 }
 
-/// Why a node did not do it.
+/// The reason why a request to a node failed.
 enum Refusal {
-    /// Another node may.
+    /// The node failed, and another one may succeed.
     Node(String),
     Request(String),
     Missing,
@@ -140,8 +142,8 @@ impl WebHdfs {
         let name_nodes = bases.map(parse).collect::<Result<_>>()?;
         let client = Client::builder()
             .redirect(redirect::Policy::none())
-            .connect_timeout(CONNECT)
-            .timeout(REQUEST)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
             .build()
             .map_err(|error| refused(error.to_string()))?;
         Ok(Self {
@@ -175,8 +177,8 @@ impl WebHdfs {
         url
     }
 
-    /// Asks the active name node.
-    async fn ask(&self, operation: Operation<'_>) -> Result<Reply> {
+    /// Sends a request to the active name node.
+    async fn send_to_name_node(&self, operation: Operation<'_>) -> Result<Reply> {
         let (first, count) = (self.active.load(Ordering::Relaxed), self.name_nodes.len());
         let mut refusals = Vec::new();
         for at in (first..first + count).map(|at| at % count) {
@@ -199,22 +201,22 @@ impl WebHdfs {
         Err(ArchiveError::failed(operation.name, refusals.join("; ")))
     }
 
-    /// Has the name node itself do something; returns its answer.
+    /// Runs an operation on the name node itself and returns the response body.
     async fn call(&self, op: &str, name: &str, more: &[(&str, &str)]) -> Result<Bytes> {
-        match self.ask(Operation { op, name, more }).await? {
+        match self.send_to_name_node(Operation { op, name, more }).await? {
             Reply::Body(body) => Ok(body),
             Reply::Redirect(to) => Err(ArchiveError::failed(
                 name,
-                format!("{op} was sent on to {}", to.authority()),
+                format!("{op} was redirected to {}", to.authority()),
             )),
         }
     }
 
-    /// Asks for a data node that has not failed lately; for any, if there is no other.
+    /// Requests a data node that has not failed recently, or any data node if there is no other.
     async fn data_node(&self, operation: Operation<'_>) -> Result<Reply> {
         self.avoided
             .lock()
-            .retain(|_, (failed, _)| failed.elapsed() < AVOIDED);
+            .retain(|_, (failed, _)| failed.elapsed() < AVOID_DURATION);
         let avoided = self.avoided.lock().clone();
         if !avoided.is_empty() {
             let excluded: Vec<&str> = avoided
@@ -223,30 +225,33 @@ impl WebHdfs {
                 .collect();
             let excluded = excluded.join(",");
             let more = &[operation.more, &[("excludedatanodes", &excluded)]].concat();
-            for _ in 0..DRAWS {
-                match self.ask(Operation { more, ..operation }).await {
+            for _ in 0..MAX_REDIRECT_REQUESTS {
+                match self
+                    .send_to_name_node(Operation { more, ..operation })
+                    .await
+                {
                     Ok(Reply::Redirect(to)) if avoided.contains_key(to.authority()) => {}
                     Err(ArchiveError::Failed { .. }) => break,
                     reply => return reply,
                 }
             }
         }
-        self.ask(operation).await
+        self.send_to_name_node(operation).await
     }
 
-    /// Sends bytes to a data node, or fetches them from one.
+    /// Uploads to or downloads from a data node.
     async fn transfer(&self, operation: Operation<'_>, body: Option<Bytes>) -> Result<Bytes> {
         let name = operation.name;
         let mut failure = String::new();
-        for _ in 0..TRIES {
+        for _ in 0..MAX_DATA_NODE_ATTEMPTS {
             let to = match self.data_node(operation).await? {
                 Reply::Redirect(to) => to,
-                // HttpFS has the bytes itself.
+                // HttpFS returns the data itself instead of redirecting.
                 Reply::Body(bytes) if body.is_none() => return Ok(bytes),
                 Reply::Body(_) => {
                     return Err(ArchiveError::failed(
                         name,
-                        "no place was named for the bytes",
+                        "the name node did not redirect the write to a data node",
                     ));
                 }
             };
@@ -262,7 +267,9 @@ impl WebHdfs {
                     self.avoided.lock().remove(&node);
                     return Ok(bytes);
                 }
-                Ok(Reply::Redirect(_)) => return Err(ArchiveError::failed(name, "sent on twice")),
+                Ok(Reply::Redirect(_)) => {
+                    return Err(ArchiveError::failed(name, "redirected twice"));
+                }
                 Err(Refusal::Node(why)) => failure = format!("data node {node}: {why}"),
                 Err(refusal) => return Err(refusal.about(name)),
             }
@@ -279,13 +286,17 @@ impl WebHdfs {
         Err(ArchiveError::failed(name, failure))
     }
 
-    /// Writes the bytes elsewhere and moves them to their name; false if there is one already, and it is not to be replaced.
-    async fn place(&self, name: &str, bytes: Bytes, replace: bool) -> Result<bool> {
-        // First, as it finds the active name node: one that stands by would let the bytes be written.
+    /// Writes a temporary file and renames it to `name`. Returns false if the object exists and `replace` is not set.
+    async fn write_atomically(&self, name: &str, bytes: Bytes, replace: bool) -> Result<bool> {
+        // Do this first, because it finds the active name node. A standby would accept the write.
         let folder = name.rsplit_once('/').map_or("", |(folder, _)| folder);
         self.call("MKDIRS", folder, &[]).await?;
         let unfinished = format!("{UNFINISHED}/{:016x}", RandomState::new().hash_one(name));
-        let block = bytes.len().max(1).next_multiple_of(LEAST_BLOCK).to_string();
+        let block = bytes
+            .len()
+            .max(1)
+            .next_multiple_of(MIN_BLOCK_BYTES)
+            .to_string();
         let create = Operation {
             op: "CREATE",
             name: &unfinished,
@@ -295,17 +306,17 @@ impl WebHdfs {
                 ("blocksize", &block),
             ],
         };
-        let placed = match self.transfer(create, Some(bytes)).await {
+        let renamed = match self.transfer(create, Some(bytes)).await {
             Ok(_) => self.rename(&unfinished, name, replace).await,
             Err(error) => Err(error),
         };
-        if !matches!(placed, Ok(true)) {
+        if !matches!(renamed, Ok(true)) {
             // If this fails too, `tidy` finds it.
             let _ = self.delete(&unfinished).await;
         }
-        placed.map_err(|error| match error {
+        renamed.map_err(|error| match error {
             ArchiveError::Failed { why, .. } => ArchiveError::failed(name, why),
-            _ => ArchiveError::failed(name, "it was not moved to its place"),
+            _ => ArchiveError::failed(name, "the temporary file could not be renamed"),
         })
     }
 
@@ -316,22 +327,25 @@ impl WebHdfs {
             ("renameoptions", "OVERWRITE"),
         ];
         let moved = async |more| {
-            let answer = self.call("RENAME", from, more).await?;
+            let response_body = self.call("RENAME", from, more).await?;
             // With options, success has no body.
-            Ok::<_, ArchiveError>(answer.is_empty() || parse::<Answer>(to, &answer)?.boolean)
+            Ok::<_, ArchiveError>(
+                response_body.is_empty() || parse::<Answer>(to, &response_body)?.boolean,
+            )
         };
         if moved(&more[..1]).await? || (replace && moved(&more[..]).await?) {
             return Ok(true);
         }
         if replace {
-            // HttpFS knows no options. What is there goes only while that is there which takes its place.
+            // HttpFS does not support rename options. Delete the old object only after checking that its replacement
+            // exists.
             self.call("GETFILESTATUS", from, &[]).await?;
             self.delete(to).await?;
             if moved(&more[..1]).await? {
                 return Ok(true);
             }
         }
-        // Whatever stands there is whole.
+        // An object that exists under this name is complete.
         self.call("GETFILESTATUS", to, &[]).await.map(|_| false)
     }
 
@@ -345,17 +359,19 @@ impl WebHdfs {
     async fn statuses(&self, folder: &str) -> Result<Vec<Status>> {
         let mut found: Vec<Status> = Vec::new();
         loop {
-            // Hadoop passes over this name in silence unless it is in lower case.
+            // Hadoop silently ignores this parameter unless its name is in lower case.
             let after = found.last().map(|last| ("startafter", &*last.path_suffix));
             let page = match self
                 .call("LISTSTATUS_BATCH", folder, after.as_slice())
                 .await
             {
-                Ok(answer) => parse::<Batch>(folder, &answer).map(|batch| batch.directory_listing),
-                // Hadoop before 2.8 lists all at once.
+                Ok(response_body) => {
+                    parse::<Batch>(folder, &response_body).map(|batch| batch.directory_listing)
+                }
+                // Hadoop before 2.8 has no batched listing.
                 Err(ArchiveError::Failed { .. }) if found.is_empty() => {
-                    let answer = self.call("LISTSTATUS", folder, &[]).await;
-                    let all = answer.and_then(|answer| parse(folder, &answer));
+                    let response_body = self.call("LISTSTATUS", folder, &[]).await;
+                    let all = response_body.and_then(|response_body| parse(folder, &response_body));
                     all.map(|partial_listing| Page {
                         partial_listing,
                         remaining_entries: 0,
@@ -375,7 +391,7 @@ impl WebHdfs {
             {
                 return Err(ArchiveError::failed(
                     folder,
-                    "its listing begins anew instead of going on",
+                    "the listing restarted instead of continuing",
                 ));
             }
             let is_last = page.remaining_entries == 0 || listed.is_empty();
@@ -408,39 +424,39 @@ impl Refusal {
 }
 
 async fn send(request: RequestBuilder) -> std::result::Result<Reply, Refusal> {
-    let silent = |error: reqwest::Error| {
+    let transport_error = |error: reqwest::Error| {
         let mut cause: &dyn std::error::Error = &error;
         while let Some(deeper) = cause.source() {
             cause = deeper;
         }
         Refusal::Node(cause.to_string())
     };
-    let response = request.send().await.map_err(silent)?;
+    let response = request.send().await.map_err(transport_error)?;
     let status = response.status();
     if status == StatusCode::TEMPORARY_REDIRECT {
         let to = response.headers().get(header::LOCATION);
         let to = to.and_then(|to| Url::parse(to.to_str().ok()?).ok());
         return to
             .map(Reply::Redirect)
-            .ok_or_else(|| Refusal::Node("sent to nowhere".into()));
+            .ok_or_else(|| Refusal::Node("redirect without a valid location".into()));
     }
-    let body = response.bytes().await.map_err(silent)?;
+    let body = response.bytes().await.map_err(transport_error)?;
     if status.is_success() {
         return Ok(Reply::Body(body));
     }
     let Ok(Failure {
-        remote_exception: told,
+        remote_exception: details,
     }) = serde_json::from_slice(&body)
     else {
         return Err(Refusal::Node(format!("status {status}")));
     };
     // A stack trace may follow.
-    let message = told
+    let message = details
         .message
         .as_deref()
         .and_then(|message| message.lines().next());
-    let why = format!("{}: {}", told.exception, message.unwrap_or_default());
-    Err(match told.exception.as_str() {
+    let why = format!("{}: {}", details.exception, message.unwrap_or_default());
+    Err(match details.exception.as_str() {
         "FileNotFoundException" => Refusal::Missing,
         "StandbyException"
         | "ObserverRetryOnActiveException"
@@ -450,18 +466,21 @@ async fn send(request: RequestBuilder) -> std::result::Result<Reply, Refusal> {
     })
 }
 
-fn parse<T: serde::de::DeserializeOwned>(name: &str, answer: &[u8]) -> Result<T> {
-    serde_json::from_slice(answer)
-        .map_err(|error| ArchiveError::failed(name, format!("the answer: {error}")))
+fn parse<T: serde::de::DeserializeOwned>(name: &str, response_body: &[u8]) -> Result<T> {
+    serde_json::from_slice(response_body)
+        .map_err(|error| ArchiveError::failed(name, format!("invalid response: {error}")))
 }
 
 impl Objects for WebHdfs {
     fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
-        self.requests.wait(self.place(name, bytes, true)).map(drop)
+        self.requests
+            .wait(self.write_atomically(name, bytes, true))
+            .map(drop)
     }
 
     fn create(&self, name: &str, bytes: Bytes) -> Result<bool> {
-        self.requests.wait(self.place(name, bytes, false))
+        self.requests
+            .wait(self.write_atomically(name, bytes, false))
     }
 
     fn read(&self, name: &str) -> Result<Bytes> {
@@ -474,9 +493,10 @@ impl Objects for WebHdfs {
     }
 
     fn remove_folder(&self, folder: &str) -> Result<()> {
-        match self.requests.wait(self.statuses(folder))?.is_empty() {
-            true => self.remove(folder),
-            false => Ok(()),
+        if self.requests.wait(self.statuses(folder))?.is_empty() {
+            self.remove(folder)
+        } else {
+            Ok(())
         }
     }
 

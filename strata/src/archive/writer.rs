@@ -1,7 +1,7 @@
-//! Carries out what a leader has decided to archive.
+//! Executes the archive work that a leader requests.
 //!
-//! Each order names the leader's term and ends in one report. There are two lanes, so that a large checkpoint does not hold
-//! up the log: a [`Writer`] each.
+//! Each [`Order`] names the leader's term and produces one report. The log and the checkpoints use separate lanes, each
+//! with its own [`Writer`], so that a large checkpoint does not delay the log.
 
 use super::entries::Entries;
 use super::joined::Joining;
@@ -9,7 +9,7 @@ use super::layout::{self, LogPiece, Shard};
 use super::manifest::{Archived, Manifests};
 use super::objects::Listed;
 use super::running::{self, Servers};
-use super::upload::{Upload, patiently};
+use super::upload::{Upload, with_retries};
 use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result, restore, retention};
 use crate::checkpoint::chain::{self, Mode};
 use crate::checkpoint::{Captured, FileRef, Keep, Pace, file};
@@ -19,16 +19,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[deprecated(note = "it is called ArchiveWork")]
+#[deprecated(note = "renamed to ArchiveWork")]
 pub type Work = ArchiveWork;
 
-#[deprecated(note = "it is called ArchiveReport")]
+#[deprecated(note = "renamed to ArchiveReport")]
 pub type Report = ArchiveReport;
 
-#[deprecated(note = "it is called ArchiveOutcome")]
+#[deprecated(note = "renamed to ArchiveOutcome")]
 pub type Outcome = ArchiveOutcome;
 
-/// On whose behalf something is archived: a leader in its term.
+/// The identity under which something is archived: a leader and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub cluster: ClusterId,
@@ -45,12 +45,12 @@ pub struct Order {
 
 #[derive(Debug)]
 pub enum ArchiveWork {
-    /// Find out how far the archive goes.
+    /// Determines where the archive ends.
     Open,
-    /// Archive these entries, which are committed and follow one another. A global snapshot of this number cuts the log before
-    /// the first of them; 0: none.
+    /// Archives consecutive committed entries. `snapshot` is the global snapshot whose cut immediately precedes them,
+    /// or 0.
     Log { entries: Vec<Entry>, snapshot: u64 },
-    /// Archive this state, as what changed since the newest one that is there. `missing` says which entries before it were
+    /// Archives a state as an increment to the newest archived one. `missing` is the range of earlier entries that were
     /// never archived.
     Checkpoint {
         meta: SnapshotMeta,
@@ -59,17 +59,17 @@ pub enum ArchiveWork {
     },
 }
 
-/// What does not wait for the other.
+/// A queue of archive work. The two lanes do not block each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     Log,
     Checkpoints,
 }
 
-/// Answers an [`Order`].
+/// The result of an [`Order`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct ArchiveReport {
-    /// Of the order.
+    /// The term of the order.
     pub term: Term,
     pub lane: Lane,
     pub outcome: ArchiveOutcome,
@@ -86,18 +86,18 @@ pub enum ArchiveOutcome {
     Checkpointed {
         index: Index,
         bytes: u64,
-        /// Of the pages that it holds.
+        /// Bytes of the pages in the checkpoint.
         page_bytes: u64,
     },
-    /// A later leader archives, or the archive holds another history: this one must stop.
+    /// A later leader is archiving, or the archive holds a different history. This leader must stop.
     Superseded(String),
     Failed(String),
 }
 
-/// How far an archive goes.
+/// Where an archive ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The newest checkpoint; 0: there is none.
+    /// Index of the newest checkpoint, or 0 if there is none.
     pub tip: Index,
     /// The last entry that can be restored, and its term.
     pub end: (Index, Term),
@@ -112,21 +112,21 @@ impl ArchiveWork {
     }
 }
 
-/// See the module.
+/// Writes one lane of one shard to the archive.
 pub struct Writer {
     objects: Arc<dyn Objects>,
     shard: u32,
-    /// How the keys are divided.
+    /// The shard bounds of the cluster.
     bounds: Vec<String>,
     keep: Keep,
     joining: Joining,
     servers: Servers,
     pace: Option<Pace>,
-    patience: Duration,
-    /// The newest manifest, in the term of this leader.
+    retry_timeout: Duration,
+    /// The cached newest manifest, and the term in which this leader read or wrote it.
     known: Option<(Term, Manifest)>,
-    /// The last entry that belongs to a global snapshot of which the archive has all shards.
-    whole: Index,
+    /// This shard's last entry in the newest global snapshot that is archived for all shards.
+    snapshot_cut: Index,
 }
 
 impl Writer {
@@ -135,7 +135,7 @@ impl Writer {
         shard: u32,
         keep: Keep,
         pace: Option<Pace>,
-        patience: Duration,
+        retry_timeout: Duration,
     ) -> Self {
         Self {
             objects,
@@ -145,19 +145,19 @@ impl Writer {
             joining: Joining::default(),
             servers: Servers::new(),
             pace,
-            patience,
+            retry_timeout,
             known: None,
-            whole: 0,
+            snapshot_cut: 0,
         }
     }
 
-    /// The same for one of several shards, which begin at these keys.
+    /// Sets the shard bounds, for a cluster with several shards.
     pub fn with_bounds(mut self, bounds: &[String]) -> Self {
         self.bounds = bounds.to_vec();
         self
     }
 
-    /// The same, and it notes in the archive where these servers are.
+    /// Sets the peer addresses to record in the archive.
     pub fn with_servers(mut self, servers: &Servers) -> Self {
         self.servers = servers.clone();
         self
@@ -194,11 +194,11 @@ impl Writer {
         self.known = None;
         let objects = self.objects.as_ref();
         let Manifests {
-            sound,
+            valid,
             damaged,
             last,
         } = Manifests::read(objects, shard)?;
-        let mut manifest = match (sound, damaged.first()) {
+        let mut manifest = match (valid, damaged.first()) {
             (Some(manifest), _) => Manifest {
                 number: last,
                 ..manifest
@@ -207,7 +207,7 @@ impl Writer {
             (None, None) => self.first_manifest(claim)?,
         };
         for why in damaged {
-            tracing::error!("the archive goes on from an earlier manifest: {why}");
+            tracing::error!("the archive continues from an earlier manifest: {why}");
         }
         if let Some(why) = supersedes(&manifest, claim) {
             return Ok(ArchiveOutcome::Superseded(why));
@@ -227,10 +227,10 @@ impl Writer {
                 .map(|piece| piece.last)
                 .fold(manifest.oldest(), u64::max);
             if logged < meta.index {
-                // The checkpoint was ahead of the log, which goes on after it.
+                // The checkpoint was ahead of the log, which will continue after it.
                 manifest.missing.push((logged + 1, meta.index));
             }
-            // A damaged end is archived again.
+            // Skip damaged chunks at the end, so that their entries are archived again.
             for piece in layout::run(meta.index, pieces).into_iter().rev() {
                 let name = shard.piece(piece);
                 let read = Entries::decode(&name, &objects.read(&name)?);
@@ -244,7 +244,7 @@ impl Writer {
         Ok(ArchiveOutcome::Opened(position))
     }
 
-    /// A restored cluster is newer than the one that it came from, whatever its clocks say.
+    /// Returns the initial manifest. A restored cluster must sort after its source cluster, regardless of clocks.
     fn first_manifest(&self, claim: &Claim) -> Result<Manifest> {
         let mut first = Manifest::first(claim.lineage, claim.server, claim.term);
         if self.shard == FIRST_SHARD
@@ -256,21 +256,22 @@ impl Writer {
         Ok(first)
     }
 
-    /// The parts of checkpoints that are there. The manifest forgets files that lack one: nothing must be based on them.
+    /// Lists the checkpoint parts. Files with a missing part are dropped from the manifest, so that nothing is based on
+    /// them.
     fn list_parts(&self, shard: &Shard, manifest: &mut Manifest) -> Result<Vec<Listed>> {
-        let folder = shard.checkpoints();
-        let parts = self.objects.list(&folder)?;
+        let directory = shard.checkpoints();
+        let parts = self.objects.list(&directory)?;
         let there: BTreeSet<&str> = parts.iter().map(|part| &*part.name).collect();
         let before = manifest.files.len();
-        manifest.forget(shard, |name| !there.contains(&name[folder.len() + 1..]));
+        manifest.forget(shard, |name| !there.contains(&name[directory.len() + 1..]));
         if let lost @ 1.. = before - manifest.files.len() {
-            tracing::warn!("{lost} restore points of the archive lack a part");
+            tracing::warn!("archived restore points with a missing part: {lost}");
         }
         Ok(parts)
     }
 
     fn put(&self, name: &str, bytes: bytes::Bytes) -> Result<()> {
-        patiently(self.patience, || self.objects.put(name, bytes.clone()))
+        with_retries(self.retry_timeout, || self.objects.put(name, bytes.clone()))
     }
 
     fn log(
@@ -313,7 +314,8 @@ impl Writer {
         missing: Option<(Index, Index)>,
         time_ms: u64,
     ) -> Result<ArchiveOutcome> {
-        // Only the first shard's members tell it. The others' must not have shorter headers: a restore writes over them.
+        // Only the first shard's membership has the cluster ID. Add it for the others too, because a restore overwrites
+        // the header in place and needs the room.
         meta.members.cluster = Some(claim.cluster);
         if self
             .known
@@ -323,22 +325,23 @@ impl Writer {
         {
             return Ok(stopped);
         }
-        // Known again when all has gone well: else it is looked up anew.
+        // The cache is refilled on success. After a failure, the manifest is read again.
         let Some((_, mut before)) = self.known.take() else {
             return Err(ArchiveError::Refused("the archive was not opened".into()));
         };
         let files = before.files.len();
         let parts = self.list_parts(shard, &mut before)?;
         if before.files.len() < files {
-            // All may be back later, as with a folder that is not mounted. The next try goes by the manifest that is there then.
+            // The objects may reappear, for example when a directory is mounted again. The next attempt rereads the
+            // manifest.
             return Err(ArchiveError::failed(
                 &shard.checkpoints(),
-                "objects are gone",
+                "objects are missing",
             ));
         }
         let index = meta.index;
         if index <= before.tip() {
-            // An earlier leader had come as far.
+            // An earlier leader has already archived this state or a later one.
             let index = before.tip();
             self.known = Some((claim.term, before));
             return Ok(ArchiveOutcome::Checkpointed {
@@ -364,8 +367,8 @@ impl Writer {
         if let Err(error) =
             retention::sweep(self.objects.as_ref(), shard, &next, &parts, self.joining)
         {
-            // Whatever is left goes next time.
-            tracing::warn!(%error, "the archive holds more than it needs");
+            // The next sweep removes the rest.
+            tracing::warn!(%error, "failed to remove obsolete objects from the archive");
         }
         self.known = Some((claim.term, next));
         Ok(ArchiveOutcome::Checkpointed {
@@ -375,30 +378,30 @@ impl Writer {
         })
     }
 
-    /// Forgets what no kept restore point needs. Where there are several shards, all of them must be able to go back to one
-    /// global snapshot: as long as another one is behind, everything stays.
+    /// Drops the files that no retained restore point needs. All shards must remain restorable to one global snapshot,
+    /// so nothing is dropped while another shard is behind.
     fn retain(&mut self, claim: &Claim, next: &mut Manifest) -> Result<()> {
-        let mut less = next.clone();
-        less.retain(self.keep);
-        if !self.bounds.is_empty() && self.whole < less.oldest() {
+        let mut pruned = next.clone();
+        pruned.retain(self.keep);
+        if !self.bounds.is_empty() && self.snapshot_cut < pruned.oldest() {
             let objects = self.objects.as_ref();
-            self.whole = match restore::stocks(objects, claim.cluster, next) {
+            self.snapshot_cut = match restore::stocks(objects, claim.cluster, next) {
                 Ok(stocks) => restore::newest_snapshot(&stocks, u64::MAX)
                     .and_then(|(_, cuts)| cuts.get(self.shard as usize).copied())
                     .unwrap_or_default(),
-                // One of them was not archived yet.
+                // Another shard has not been archived yet.
                 Err(ArchiveError::Refused(_)) => 0,
                 Err(error) => return Err(error),
             };
-            if self.whole < less.oldest() {
+            if self.snapshot_cut < pruned.oldest() {
                 return Ok(());
             }
         }
-        *next = less;
+        *next = pruned;
         Ok(())
     }
 
-    /// Archives a checkpoint file that no manifest names yet; also returns the bytes of its pages.
+    /// Uploads a checkpoint file that no manifest lists yet. Also returns the bytes of its pages.
     fn put_file(
         &self,
         claim: &Claim,
@@ -434,27 +437,31 @@ impl Writer {
         Ok((archived, written.page_bytes))
     }
 
-    /// Makes the manifest, if nobody else has made one since; else says who.
+    /// Creates the manifest. If a later leader has written one in the meantime, returns a description of that leader.
     fn commit(&self, claim: &Claim, shard: &Shard, next: &Manifest) -> Result<Option<String>> {
         let objects = self.objects.as_ref();
         let name = shard.manifest(next.number);
         let bytes = next.encode();
-        let made = patiently(self.patience, || objects.create(&name, bytes.clone()))?;
-        // One of ours whose answer was lost is there already.
+        let made = with_retries(self.retry_timeout, || objects.create(&name, bytes.clone()))?;
+        // If the response to an earlier attempt was lost, our own manifest may already exist.
         if !made && objects.read(&name)? != bytes {
             let other = Manifest::read(objects, shard, next.number)?;
-            let why = format!("an earlier leader, {}, has made it meanwhile", other.server);
+            let why = format!(
+                "an earlier leader, {}, created it in the meantime",
+                other.server
+            );
             let failed = ArchiveError::failed(&name, why);
             return supersedes(&other, claim).map(Some).ok_or(failed);
         }
-        // Numbers of the past are free again: whoever is that late must not remove anything.
+        // Old manifest numbers become free again, so a stale leader can succeed here. It must not go on to remove
+        // anything.
         let newest = Manifest::newest(objects, shard)?;
         let later = newest.filter(|newest| newest.number > next.number);
         Ok(later.map(|later| format!("{} archives in term {}", later.server, later.term)))
     }
 }
 
-/// Why whoever has this claim must not go on from this manifest.
+/// Returns the reason why the leader with this claim must not continue from this manifest, if any.
 fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
     if !manifest.lineage.fits(claim.lineage) {
         return Some(format!(
@@ -467,7 +474,7 @@ fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
         .then(|| format!("{} archives in term {}", manifest.server, manifest.term))
 }
 
-/// All pieces of the log that are there.
+/// Lists all unmerged log chunks.
 pub fn pieces(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogPiece>> {
     let listed = objects.list(&shard.log())?;
     let pieces = listed.iter().filter_map(|one| LogPiece::parse(&one.name));

@@ -1,30 +1,30 @@
-//! Where the blocks of a checkpoint file are: its index, kept as it stands in the file, as large states have many.
+//! The block index of a checkpoint file. It stays in its encoded form, because large states have many blocks.
 
 use super::file::take_range;
 use bytes::Buf;
 
-/// Of each block: offset u64, length u32, range.
+/// Bytes of an index entry before its key range: offset u64 and length u32.
 const HEAD: usize = 12;
 
 pub struct Blocks {
     index: Vec<u8>,
-    /// Where in the index each block begins.
+    /// The offset of each block's entry in the index.
     begins: Vec<u32>,
 }
 
-/// Where a block is, and which part of the key space it touches.
+/// A block's position in the file and its key range.
 #[derive(Clone, Copy, Debug)]
 pub struct Block<'a> {
     pub number: u64,
     pub offset: u64,
     pub len: u32,
     pub low: &'a [u8],
-    /// `None`: it reaches to the end of the keys.
+    /// The end of the key range, or `None` if it is unbounded.
     pub high: Option<&'a [u8]>,
 }
 
 impl Blocks {
-    /// Blocks that follow each other from `begin` to `end`; `None`: this is no such index.
+    /// Parses an index of contiguous blocks from offset `begin` to `end`. Returns `None` if it is invalid.
     pub fn read(index: Vec<u8>, begin: u64, end: u64) -> Option<Self> {
         let mut begins = Vec::new();
         let (mut rest, mut expected) = (index.as_slice(), begin);
@@ -50,7 +50,7 @@ impl Blocks {
 
     pub fn get(&self, number: usize) -> Block<'_> {
         let (mut head, range) = self.index[self.begins[number] as usize..].split_at(HEAD);
-        let (low, high, _) = take_range(range).expect("the index was read once");
+        let (low, high, _) = take_range(range).expect("the index was validated when it was read");
         Block {
             number: number as u64,
             offset: head.get_u64_le(),
@@ -64,14 +64,15 @@ impl Blocks {
         (0..self.len()).map(|number| self.get(number))
     }
 
-    /// How many blocks at the beginning are such, where none after them is.
-    pub fn partition_point(&self, such: impl Fn(Block<'_>) -> bool) -> usize {
+    /// Returns the number of leading blocks that satisfy the predicate, like [`slice::partition_point`].
+    pub fn partition_point(&self, predicate: impl Fn(Block<'_>) -> bool) -> usize {
         let (mut from, mut to) = (0, self.len());
         while from < to {
             let middle = from + (to - from) / 2;
-            match such(self.get(middle)) {
-                true => from = middle + 1,
-                false => to = middle,
+            if predicate(self.get(middle)) {
+                from = middle + 1
+            } else {
+                to = middle
             }
         }
         from

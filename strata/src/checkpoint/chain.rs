@@ -1,39 +1,41 @@
-//! Which state a new checkpoint is based on: the levels.
+//! Chooses the base of each new checkpoint, using levels.
 //!
-//! Because the pages know what changed since *any* index, files are never merged by reading them: a checkpoint that is
-//! based on an earlier point of the chain takes the place of all files after that point. [`FAN_IN`] files of L0 are
-//! followed by one of L1, and [`FAN_IN`] of L1 by one of L2. When no place is left, the newest files of the same level
-//! become one of the next. When the increments together outweigh the full file, a new full one begins the chain anew.
+//! Pages track changes since *any* index, so files are never merged by reading them. Instead, a checkpoint based on an
+//! earlier point in the chain replaces all files after that point. Every [`FAN_IN`]th L0 file is written as an L1 file
+//! instead, and every [`FAN_IN`]th L1 file as an L2 file. When the chain is full, the newest files of the same level
+//! are replaced by one of the next level. When the increments together outweigh the full file, a new full file starts a
+//! new chain.
 //!
-//! Bounds, by construction: a chain has at most [`MAX_CHAIN`] = 16 files. What changed is written once on each level at
-//! the most, and once more by the full file that the increments' weight has paid for. Increments that have at least
-//! one [`LEAST_SHARE`]th of the state each outweigh it before they reach L3: that is at most 5 times. Smaller ones are
-//! written only when they are smaller than the log that they free, and put off until then. They may climb higher, ever
-//! more rarely (L3 after 216 of them, L5 after 2,016, L8 after 16,632), and in half of the bytes that they stand for,
-//! the log's, they are written once: that keeps them at 5 times as well.
+//! This bounds a chain at [`MAX_CHAIN`] = 16 files, and write amplification at 5. A change is written at most once per
+//! level, and once more in the full file, whose cost is amortized over the increments. Increments of at least
+//! 1/[`LEAST_SHARE`] of the state outweigh it before they reach L3, which gives the factor of 5. Smaller increments are
+//! deferred until they are smaller than the log that they free. They can reach higher levels, though ever more rarely
+//! (L3 after 216 of them, L5 after 2,016, L8 after 16,632). But at least half of the bytes that they represent are log
+//! bytes, which are written only once, so the factor stays at 5.
 
 use super::FileRef;
 use crate::types::Index;
 
-/// Levels that have places of their own in a chain: L0, L1, and all older increments together.
+/// Number of levels with their own slots in a chain: L0, L1, and all older increments together.
 pub const LEVELS: u8 = 3;
-/// What stands as level in a full file. Increments may reach it too: a file is full if it has no base.
+/// The level recorded in a full file. Increments can reach this level too, so a full file is identified by having no
+/// base.
 pub const FULL: u8 = LEVELS;
-/// One file of the next level takes the place of so many.
+/// Number of files that one file of the next level replaces.
 pub const FAN_IN: usize = 6;
-/// Most files of a chain.
+/// Maximum number of files in a chain.
 pub const MAX_CHAIN: usize = 1 + LEVELS as usize * (FAN_IN - 1);
-/// Where the places of increments older than L1 begin.
+/// The lowest level of the increments that are older than L1.
 const OLDER: u8 = LEVELS - 1;
-/// So many increments of the least size weigh as much as the state.
+/// An increment is always worth writing if it is at least the size of the state divided by this number.
 pub const LEAST_SHARE: u64 = 216;
 
-/// What checkpoints are made of.
+/// The checkpoint strategy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// Every one is full.
+    /// Every checkpoint is full.
     Full,
-    /// Each is based on the one before it, until the chain is at its bound.
+    /// Each checkpoint is based on the previous one, until the chain reaches its maximum length.
     Incremental,
     #[default]
     Levels,
@@ -43,12 +45,12 @@ pub enum Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
     pub level: u8,
-    /// 0: none.
+    /// The index of the base, or 0 for a full checkpoint.
     pub base: Index,
 }
 
 impl Plan {
-    /// All of the state.
+    /// The plan for a full checkpoint.
     pub const FULL: Self = Self {
         level: FULL,
         base: 0,
@@ -59,7 +61,7 @@ impl Plan {
     }
 }
 
-/// Plans the checkpoint after `chain` (oldest first), of a state whose pages have `state_bytes`, of which
+/// Plans the next checkpoint after `chain` (oldest first). The state's pages total `state_bytes`, of which
 /// `changed_bytes` changed since the end of the chain.
 pub fn plan(mode: Mode, chain: &[FileRef], state_bytes: u64, changed_bytes: u64) -> Plan {
     let Some(full) = chain.first() else {
@@ -71,12 +73,14 @@ pub fn plan(mode: Mode, chain: &[FileRef], state_bytes: u64, changed_bytes: u64)
     }
     if mode == Mode::Incremental {
         let has_room = chain.len() < MAX_CHAIN;
-        // So many increments of the least share of the state, which are written without a look at the log.
-        let paid = increments.saturating_mul(LEAST_SHARE) >= state_bytes * MAX_CHAIN as u64;
-        return match has_room {
-            true => on_top(chain, 0),
-            false if paid => Plan::FULL,
-            false => instead_of_newest(chain),
+        // A full file is amortized if the increments are as large as a whole chain of minimum-size increments.
+        let amortized = increments.saturating_mul(LEAST_SHARE) >= state_bytes * MAX_CHAIN as u64;
+        return if has_room {
+            on_top(chain, 0)
+        } else if amortized {
+            Plan::FULL
+        } else {
+            replace_newest(chain)
         };
     }
     let mut older = chain;
@@ -89,24 +93,24 @@ pub fn plan(mode: Mode, chain: &[FileRef], state_bytes: u64, changed_bytes: u64)
     }
     match older.len() {
         ..FAN_IN => on_top(older, OLDER),
-        _ => instead_of_newest(older),
+        _ => replace_newest(older),
     }
 }
 
-/// An increment that follows the last of these files.
+/// Plans an increment based on the last of these files.
 fn on_top(files: &[FileRef], level: u8) -> Plan {
     let base = files.last().map_or(0, |file| file.meta.index);
     Plan { level, base }
 }
 
-/// An increment of the next level that takes the place of the newest files that have the same level.
-fn instead_of_newest(files: &[FileRef]) -> Plan {
+/// Plans an increment of the next level that replaces the newest files of equal level.
+fn replace_newest(files: &[FileRef]) -> Plan {
     let level = files.last().map_or(0, |file| file.level);
     let kept = files.len() - newest_of(files, level);
     on_top(&files[..kept], level.saturating_add(1))
 }
 
-/// How many increments at the end have this level.
+/// Counts the increments of this level at the end of the chain.
 fn newest_of(files: &[FileRef], level: u8) -> usize {
     let newest = files.iter().rev();
     newest
@@ -114,7 +118,7 @@ fn newest_of(files: &[FileRef], level: u8) -> usize {
         .count()
 }
 
-/// Whether a checkpoint of so few changes is worth its place in the chain whatever it frees.
+/// Returns whether enough has changed to justify a checkpoint, regardless of how much log it frees.
 pub fn worth_it(state_bytes: u64, changed_bytes: u64) -> bool {
     changed_bytes.saturating_mul(LEAST_SHARE) >= state_bytes
 }
@@ -127,8 +131,8 @@ mod tests {
         FileRef::for_tests(level, base, index, bytes)
     }
 
-    /// Plays checkpoints of `changed` bytes each on a state of `state` bytes; returns the longest chain, the highest
-    /// level, and how often a byte that changed is written, where nothing is ever changed twice (the worst case).
+    /// Simulates checkpoints of `changed` bytes each on a state of `state` bytes. Returns the longest chain, the
+    /// highest level, and the write amplification in the worst case, where nothing changes twice.
     fn play(mode: Mode, state: u64, changed: u64, rounds: u64) -> (usize, u8, f64) {
         let (mut chain, mut written): (Vec<FileRef>, _) = (Vec::new(), 0u64);
         let (mut longest, mut highest) = (0, 0);
@@ -167,9 +171,9 @@ mod tests {
             let (longest, reached, amplification) = play(Mode::Levels, state, 1_000, rounds);
             assert!(longest <= MAX_CHAIN, "1/{share}: {longest} files");
             assert_eq!(reached, highest, "1/{share}");
-            // They are as large as the log that they free, at the most.
+            // Such increments are at most as large as the log that they free.
             assert!(amplification / 2.0 <= 5.0, "1/{share}: {amplification}");
-            // A full file whenever the chain is full costs more, but is paid for as well.
+            // Writing a full file whenever the chain is full costs more, but is amortized too.
             let (longest, _, amplification) = play(Mode::Incremental, state, 1_000, rounds);
             assert!(longest <= MAX_CHAIN, "1/{share}: {longest} files");
             assert!(amplification <= 17.0, "1/{share}: {amplification}");
@@ -178,7 +182,7 @@ mod tests {
 
     #[test]
     fn small_increments_after_a_large_one_do_not_write_it_again_and_again() {
-        // A third of the state changes once, then the same few pages for ever.
+        // A third of the state changes once, and after that only the same few pages change.
         let (state, burst, few) = (3_000_000, 1_000_000, 10);
         for mode in [Mode::Levels, Mode::Incremental] {
             let mut chain = vec![file(FULL, 0, 1, state), file(0, 1, 2, burst)];

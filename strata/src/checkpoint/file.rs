@@ -1,4 +1,4 @@
-//! The bytes of a checkpoint file, full or incremental.
+//! The format of a checkpoint file, full or incremental.
 //!
 //! ```text
 //! header   "STRATCKP" | version u32 | length u32 | header (JSON) | crc32c u32
@@ -7,12 +7,12 @@
 //! index    per block: offset u64 | length u32 | low length u32 | high length u32 (2^32-1: none) | low | high
 //! footer   index offset u64 | index length u32 | index crc32c u32 | blocks u64 | pages u64 | crc32c u32
 //! ```
-//! All numbers are little-endian. A block's checksum starts from its number, so neither a flipped bit nor a missing,
-//! doubled or displaced block goes unnoticed. Pages are sorted by `low` and don't overlap; entries stand as in
-//! [`crate::pages`]. The index lets a reader pass over blocks that newer files hide.
+//! All numbers are little-endian. A block's checksum is seeded with its number, so flipped bits and missing, duplicated
+//! or misplaced blocks are all detected. Pages are sorted by `low` and do not overlap. Entries are encoded as in
+//! [`crate::pages`]. The index lets a reader skip blocks that newer files hide.
 
 use super::blocks::{Block, Blocks};
-use super::pace::Walk;
+use super::pace::Throttle;
 use super::{CheckpointError, Lineage, Pace, Root, corrupt, io_error, refused};
 use crate::bugs::{Bug, planted};
 use crate::disk::{Disk, DiskFile, found};
@@ -25,47 +25,47 @@ use std::io;
 use std::sync::Arc;
 
 const MAGIC: &[u8; 8] = b"STRATCKP";
-/// Of what is written. 3: sessions may remember sums and what transactions gave. 4: they outlive their answers, and can be
-/// registered.
+/// The format version that is written. Version 3 added sums and transaction results to sessions. Version 4 added
+/// registered sessions, and sessions that outlive their cached responses.
 const VERSION: u32 = 4;
-/// The oldest version that is read. Whatever it holds means the same in the later ones.
+/// The oldest readable version. Its contents have the same meaning in all later versions.
 const OLDEST_VERSION: u32 = 2;
-/// A block is written when it has grown to this. Those of small files are smaller, so that there are some: they are the parts
-/// that a state is loaded by.
+/// Target size of a block. Small files use smaller blocks so that they still have several, because blocks are the unit
+/// of lazy loading.
 const BLOCK_BYTES: usize = 64 << 10;
 const SMALL_BLOCK: usize = 1 << 10;
-const LEAST_BLOCKS: usize = 16;
-/// A file that takes its time is synced after so many bytes.
+const MIN_BLOCKS: usize = 16;
+/// A throttled file is synced after this many bytes.
 const SYNC_EVERY: u64 = 4 << 20;
-/// A longer block, header or index is not believed.
+/// Maximum length of a block, header or index. A longer one is treated as corrupt.
 const MAX_BLOCK: usize = 1 << 30;
 const FOOTER: usize = 36;
 const NONE: u32 = u32::MAX;
 
-/// What a file says of itself.
+/// The header of a checkpoint file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FileHeader {
     pub lineage: Lineage,
     pub level: u8,
-    /// The index of the state that the pages are to be laid on; 0: none, the file is full.
+    /// The index of the state on which the pages are overlaid, or 0 for a full file.
     pub base: Index,
     pub target: SnapshotMeta,
-    /// Of the state at the target.
+    /// Checksum of the state at the target index.
     pub root: Root,
 }
 
-/// What was written.
+/// The size of a written file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     pub bytes: u64,
     pub pages: u64,
-    /// Of these.
+    /// Total bytes of the pages.
     pub page_bytes: u64,
 }
 
-/// Writes a file and syncs it. Refuses pages that can't be what the header says. With a pace it takes its time, and syncs as it
-/// goes.
+/// Writes and syncs a file. Fails if the pages are inconsistent with the header. With a `pace`, the write is throttled
+/// and synced periodically.
 pub fn write(
     disk: &dyn Disk,
     name: &str,
@@ -81,7 +81,7 @@ pub fn write(
     written
 }
 
-/// The same into a file that was made. It is written from its beginning to its end, without going back.
+/// Like [`write()`], into an existing file. Writes strictly sequentially.
 pub fn write_to(
     file: &mut dyn DiskFile,
     name: &str,
@@ -91,14 +91,14 @@ pub fn write_to(
 ) -> Result<Written, CheckpointError> {
     let json = serde_json::to_vec(header).expect("a header is plain data");
     let head = head(VERSION, &json);
-    let most = LEAST_BLOCKS * BLOCK_BYTES;
-    let size = pages.bytes(most as u64) as usize;
+    let max_bytes = MIN_BLOCKS * BLOCK_BYTES;
+    let size = pages.bytes(max_bytes as u64) as usize;
     let mut writer = Writer {
         file,
         name,
         header,
-        walk: pace.map(Pace::begin),
-        block_bytes: (size / LEAST_BLOCKS).clamp(SMALL_BLOCK, BLOCK_BYTES),
+        throttle: pace.map(Pace::begin),
+        block_bytes: (size / MIN_BLOCKS).clamp(SMALL_BLOCK, BLOCK_BYTES),
         block: vec![0; 8],
         low: None,
         reached: None,
@@ -115,26 +115,26 @@ pub fn write_to(
     writer.finish()
 }
 
-/// A file while it is written.
+/// A checkpoint file that is being written.
 struct Writer<'a> {
     file: &'a mut dyn DiskFile,
     name: &'a str,
     header: &'a FileHeader,
-    walk: Option<Walk<'a>>,
+    throttle: Option<Throttle<'a>>,
     block_bytes: usize,
-    /// The block that is being filled, and where its first page begins.
+    /// The block being filled. `low` is the first key of its first page.
     block: Vec<u8>,
     low: Option<Key>,
-    /// Where the last page ends; `None`: at the end of the keys, or there is none.
+    /// The end key of the last page, or `None` if it is unbounded or there is no page yet.
     reached: Option<Key>,
-    /// Where the next block belongs.
+    /// The file offset of the next block.
     at: u64,
     synced: u64,
     index: Vec<u8>,
     blocks: u64,
     pages: u64,
     page_bytes: u64,
-    /// Over all entries of a full file.
+    /// Checksum of all entries so far, for a full file.
     sum: u128,
 }
 
@@ -163,13 +163,14 @@ impl Writer<'_> {
         self.reached = high.cloned();
         self.pages += 1;
         self.page_bytes += leaf.bytes().len() as u64;
-        match self.block.len() < self.block_bytes {
-            true => Ok(()),
-            false => self.end_block(),
+        if self.block.len() < self.block_bytes {
+            Ok(())
+        } else {
+            self.end_block()
         }
     }
 
-    /// What must hold of the pages before they are believed to be an increment or a full state.
+    /// Checks that a page is valid as the next page of this full or incremental file.
     fn check(&self, low: &Key, lsn: Lsn) -> Result<(), CheckpointError> {
         let (at, header) = (self.pages, self.header);
         let reached = self.reached.as_ref();
@@ -208,12 +209,12 @@ impl Writer<'_> {
         put_range(&mut self.index, &low, self.reached.as_ref());
         self.at += block.len() as u64;
         self.blocks += 1;
-        if self.walk.is_some() && self.at - self.synced >= SYNC_EVERY {
+        if self.throttle.is_some() && self.at - self.synced >= SYNC_EVERY {
             self.sync()?;
             self.synced = self.at;
         }
-        if let Some(walk) = &mut self.walk {
-            walk.rest(self.at);
+        if let Some(throttle) = &mut self.throttle {
+            throttle.rest(self.at);
         }
         Ok(())
     }
@@ -224,7 +225,7 @@ impl Writer<'_> {
             return self.refuse("a full file that ends before the last key".into());
         }
         if self.header.base == 0 && Root(self.sum) != self.header.root {
-            return self.refuse("a full file whose pages are not the state it names".into());
+            return self.refuse("a full file whose pages do not match its root".into());
         }
         let mut footer = Vec::with_capacity(FOOTER);
         footer.put_u64_le(self.at);
@@ -247,7 +248,7 @@ impl Writer<'_> {
     }
 }
 
-/// Reads a file that was just written, and holds what it says against what it was to say.
+/// Reads back a file that was just written, and compares it with the pages.
 pub fn read_back(
     disk: &dyn Disk,
     name: &str,
@@ -255,10 +256,10 @@ pub fn read_back(
     pace: Option<&Pace>,
 ) -> Result<(), CheckpointError> {
     let reader = Reader::open(disk, name)?;
-    let mut walk = pace.map(Pace::begin);
+    let mut throttle = pace.map(Pace::begin);
     let mut read = reader.blocks.iter().flat_map(|block| {
-        if let Some(walk) = &mut walk {
-            walk.rest(block.offset);
+        if let Some(throttle) = &mut throttle {
+            throttle.rest(block.offset);
         }
         match reader.read(block) {
             Ok(pages) => pages.into_iter().map(Ok).collect(),
@@ -273,9 +274,14 @@ pub fn read_back(
                 && read.leaf().lsn == leaf.lsn
                 && read.leaf().bytes() == leaf.bytes()
         });
-        match same {
-            true => Ok(()),
-            false => Err(corrupt(name, reader.len, "it is not what was written")),
+        if same {
+            Ok(())
+        } else {
+            Err(corrupt(
+                name,
+                reader.len,
+                "its contents differ from what was written",
+            ))
         }
     })?;
     match read.next().transpose()? {
@@ -287,7 +293,7 @@ pub fn read_back(
     }
 }
 
-/// All that stands before the first block.
+/// Encodes everything before the first block.
 fn head(version: u32, json: &[u8]) -> Vec<u8> {
     let mut head = MAGIC.to_vec();
     head.put_u32_le(version);
@@ -297,8 +303,8 @@ fn head(version: u32, json: &[u8]) -> Vec<u8> {
     head
 }
 
-/// Puts another header in the place of the one at the beginning of a file, whose first bytes these are. It is filled up
-/// with spaces, so that nothing behind it moves; one that is longer than the old one is refused.
+/// Replaces the header in `begin`, the first bytes of a file. The new header is padded with spaces so that no offsets
+/// change. Fails if it is longer than the old one.
 pub fn replace_header(
     name: &str,
     begin: &mut [u8],
@@ -322,7 +328,7 @@ pub fn replace_header(
     Ok(())
 }
 
-/// A file that is open for reading; its header, index and footer are verified.
+/// A checkpoint file open for reading, whose header, index and footer have been verified.
 pub struct Reader {
     pub name: String,
     file: Box<dyn DiskFile>,
@@ -373,11 +379,14 @@ impl Reader {
         let (index_at, index_len) = (rest.get_u64_le(), rest.get_u32_le() as usize);
         let (index_crc, blocks, pages) = (rest.get_u32_le(), rest.get_u64_le(), rest.get_u64_le());
         if index_at < begin || index_at + index_len as u64 != footer_at {
-            return Err(corrupt(footer_at, "the footer points elsewhere"));
+            return Err(corrupt(
+                footer_at,
+                "the footer has an invalid index position",
+            ));
         }
         let index = take(index_at, index_len)?;
         if crc32c::crc32c(&index) != index_crc {
-            return Err(corrupt(index_at, "the index' checksum differs"));
+            return Err(corrupt(index_at, "the index's checksum differs"));
         }
         let blocks = Blocks::read(index, begin, index_at)
             .filter(|found| found.len() as u64 == blocks)
@@ -398,7 +407,7 @@ impl Reader {
     }
 }
 
-/// Reads and verifies one block of a file that is open.
+/// Reads and verifies one block of an open file.
 pub fn read_block(
     file: &dyn DiskFile,
     name: &str,
@@ -410,7 +419,7 @@ pub fn read_block(
     read.map_err(io_error(name))?;
     let mut head = bytes.as_slice();
     if bytes.len() < 8 || head.get_u32_le() as usize != bytes.len() - 8 {
-        return Err(corrupt("the block has another length"));
+        return Err(corrupt("the block has the wrong length"));
     }
     if checksum(block.number, &bytes[8..]) != head.get_u32_le() {
         return Err(corrupt("the block's checksum differs"));
@@ -418,11 +427,11 @@ pub fn read_block(
     decode_pages(Arc::new(bytes), 8).map_err(|what| corrupt(&what))
 }
 
-/// The pages that stand in `bytes` from `from` on. They share the buffer.
+/// Decodes the pages in `bytes`, starting at offset `from`. The pages share the buffer.
 pub fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>, String> {
     let mut pages = Vec::new();
     let mut at = from;
-    let cut = || "a page reaches over the end".to_owned();
+    let cut = || "a page is truncated".to_owned();
     while at < bytes.len() {
         let mut head = bytes.get(at..at + 20).ok_or_else(cut)?;
         let (low, high) = (head.get_u32_le() as usize, head.get_u32_le());
@@ -448,7 +457,7 @@ pub fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>, Strin
     }
 }
 
-/// Appends a page as it stands in blocks and in what travels between servers.
+/// Appends a page in the encoding used by blocks and snapshot chunks.
 pub fn put_page(out: &mut Vec<u8>, page: &Page) {
     put_page_parts(out, &page.low, page.high.as_ref(), page.leaf());
 }
@@ -495,7 +504,7 @@ fn checksum(block: u64, payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&block.to_le_bytes()), payload)
 }
 
-/// Removes what a write that failed may have left; used where the caller goes on.
+/// Removes the partial file of a failed write, if it exists. For callers that continue after the failure.
 pub fn discard(disk: &dyn Disk, name: &str) -> io::Result<()> {
     found(disk.remove(name)).map(drop)
 }

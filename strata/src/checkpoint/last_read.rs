@@ -1,4 +1,4 @@
-//! The pages that were read last from a file: whoever reads part after part often wants them again.
+//! A one-block cache. Consecutive parts of a state often need the same block.
 
 use super::CheckpointError;
 use crate::pages::Page;
@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 pub type Read = Arc<Vec<Page>>;
 
-/// The pages of one block, and its number.
+/// The number and pages of the block that was read last.
 #[derive(Default)]
 pub struct LastRead(Mutex<Option<(usize, Read)>>);
 
 impl LastRead {
-    /// The pages of a block, which are read if it is not that one.
+    /// Returns the pages of a block, calling `read` unless they are cached.
     pub fn pages(
         &self,
         block: usize,
@@ -26,7 +26,7 @@ impl LastRead {
         {
             return Ok(pages.clone());
         }
-        // Others read meanwhile.
+        // The lock is not held here, so other threads can read concurrently.
         let pages = Arc::new(read()?);
         *self.0.lock() = Some((block, pages.clone()));
         Ok(pages)

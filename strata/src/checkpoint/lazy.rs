@@ -1,11 +1,11 @@
-//! A state that is there before it is loaded, or of which a part stays in files.
+//! Lazy loading: a state that is usable before it is loaded, or that stays partly on disk.
 //!
-//! The blocks of the full file that a chain begins with cut the key space into parts, of which there are at most [`MOST_PARTS`]. A
-//! part is read when something in it is wanted, together with what the increments say of it; [`Rest`] reads all others meanwhile,
-//! and holds the whole against the root that the newest file names. What is found broken by then was served by nobody: whoever applies entries to such a state
-//! must look at [`crate::machine::Machine::broken`] before anything is answered.
+//! The blocks of a chain's full file divide the key space into at most [`MAX_PARTS`] parts. A part is read on first
+//! access, together with the increments' changes to it. [`Rest`] reads the remaining parts in the background, and the
+//! whole state is then verified against the checksum in the newest file. Corrupt data must never be served, so code
+//! that uses such a state must check [`crate::machine::Machine::broken`] before sending any response.
 //!
-//! Only files that were read back after they were written are trusted so far; any other chain is loaded whole first.
+//! Only files that were verified by reading them back are loaded lazily. Any other chain is loaded completely first.
 
 use super::file::Reader;
 use super::last_read::{LastRead, Read};
@@ -22,38 +22,39 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// More would take longer to prepare than a restart may take; larger ones keep whoever wants something in them waiting.
-const MOST_PARTS: usize = 1 << 14;
+/// Maximum number of parts. More would slow down a restart, and fewer, larger ones would slow down the first access to
+/// each.
+const MAX_PARTS: usize = 1 << 14;
 
-/// The parts that nobody has asked for yet.
+/// Loads the parts of a state that have not been accessed yet.
 pub struct Rest {
     parts: Mutex<std::vec::IntoIter<Part>>,
     chain: Arc<Chain>,
-    /// All of the state, and what of it is not in memory.
+    /// Size of the whole state. `absent` is the part that is not in memory.
     bytes: u64,
     absent: Arc<Absent>,
-    /// So many bytes may be in memory.
+    /// Maximum bytes to keep in memory.
     memory: Option<u64>,
 }
 
-/// The files of a chain, to read parts of the state from.
+/// The open files of a chain, from which parts of the state are read.
 pub struct Chain {
-    /// With no limit for memory: until every part was loaded.
+    /// The files. Without a memory limit, they are closed once every part is loaded.
     files: Mutex<Option<Arc<Files>>>,
     tip: FileRef,
-    proof: Mutex<Proof>,
-    /// Parts that were not read yet.
+    verification: Mutex<Verification>,
+    /// Number of parts that have not been read yet.
     unread: AtomicUsize,
-    hurried: Mutex<Vec<Part>>,
-    /// Shared with the chains that came of this one.
+    prioritized: Mutex<Vec<Part>>,
+    /// The first corruption found. Shared with the chains that succeed this one.
     broken: Arc<OnceLock<Broken>>,
     keeps_all: bool,
 }
 
-/// Whether the parts that were read so far are the state that the newest file names.
+/// The running checksum of the parts read so far, to be compared with the newest file's.
 #[derive(Default)]
-struct Proof {
-    /// Where parts begin, and whether each still has to be counted.
+struct Verification {
+    /// Each part's first key, and whether it has yet to be added to the checksum.
     parts: Vec<(Key, bool)>,
     sum: u128,
     bytes_read: u64,
@@ -61,26 +62,27 @@ struct Proof {
 
 struct Files {
     full: Source,
-    /// The newest first.
+    /// The incremental files, newest first.
     increments: Vec<Source>,
     bytes_read: AtomicU64,
 }
 
-/// A file, and what was read of it.
+/// A checkpoint file and its cached blocks.
 struct Source {
     file: Arc<Reader>,
-    /// Of each block of an increment, once one of its pages was wanted: they belong to many parts. Empty where memory is limited.
+    /// The cached pages of each block of an increment, since one block spans many parts. Empty if memory is limited.
     pages: Vec<OnceLock<Read>>,
     last: LastRead,
 }
 
-/// A state that can be used, and what loads the rest of it.
+/// A usable state, and the loader for the rest of it.
 pub struct Later {
     pub machine: Machine,
     pub rest: Rest,
 }
 
-/// The state at the end of a chain (oldest first), of which so many bytes may be in memory; `None`: it is to be loaded whole.
+/// Lazily opens the state at the end of a chain (oldest first), keeping up to `memory` bytes loaded. Returns `None` if
+/// the chain must be loaded completely.
 pub fn open(
     disk: &dyn Disk,
     lineage: Lineage,
@@ -98,7 +100,7 @@ pub fn open(
     machine.map(|machine| Some(Later { machine, rest }))
 }
 
-/// The state at the end of a chain with nothing where it can't be read.
+/// Opens the state at the end of a chain, treating unreadable ranges as empty.
 pub fn readable(
     disk: &dyn Disk,
     lineage: Lineage,
@@ -124,11 +126,11 @@ fn prepare(
         (low, own.map(|block| u64::from(blocks.get(block).len)).sum())
     });
     let lows: Vec<(Key, u64)> = lows.collect();
-    let proof = Proof {
+    let verification = Verification {
         parts: lows.iter().map(|(low, _)| (low.clone(), true)).collect(),
-        ..Proof::default()
+        ..Verification::default()
     };
-    let chain = Arc::new(Chain::new(files, tip, proof, memory.is_none()));
+    let chain = Arc::new(Chain::new(files, tip, verification, memory.is_none()));
     let (pages, parts) = Pages::of_parts(lows, chain.clone(), tip.meta.index, size, tip.root.0);
     let absent = pages.absent().clone();
     let rest = Rest {
@@ -141,24 +143,24 @@ fn prepare(
     Ok(Some((pages, rest)))
 }
 
-/// The blocks of each part.
+/// Returns the range of blocks in each part.
 fn parts(blocks: &Blocks) -> impl Iterator<Item = Range<usize>> {
-    let (count, together) = (blocks.len(), blocks.len().div_ceil(MOST_PARTS).max(1));
+    let (count, together) = (blocks.len(), blocks.len().div_ceil(MAX_PARTS).max(1));
     let begins = (0..count).step_by(together);
     begins.map(move |first| first..(first + together).min(count))
 }
 
-/// The size of the state at the end of a chain, if all of its files were read back after they were written.
+/// Returns the size of the state at the end of a chain, if all its files were verified by reading them back.
 fn proved(chain: &[FileRef]) -> Option<crate::pages::Size> {
     let all = chain.iter().all(|file| file.proved.is_some());
     chain.last().filter(|_| all)?.proved
 }
 
 impl Rest {
-    /// Loads the next part, unless somebody has; false: there is none left to begin with.
+    /// Loads the next part, unless it is already loaded. Returns false if there are no more parts to start.
     pub fn load_next(&self) -> bool {
-        let hurried = self.chain.hurried.lock().pop();
-        let Some(part) = hurried.or_else(|| self.parts.lock().next()) else {
+        let prioritized = self.chain.prioritized.lock().pop();
+        let Some(part) = prioritized.or_else(|| self.parts.lock().next()) else {
             return false;
         };
         let present = self.bytes.saturating_sub(self.absent.bytes());
@@ -173,20 +175,20 @@ impl Rest {
         &self.chain
     }
 
-    /// Whether all of the state was read, by whomever.
+    /// Returns whether every part has been read, by any thread.
     pub fn is_loaded(&self) -> bool {
         !self.chain.is_loading()
     }
 
-    /// Read from files so far.
+    /// Returns the bytes read from files so far.
     pub fn bytes_read(&self) -> u64 {
-        self.chain.proof.lock().bytes_read
+        self.chain.verification.lock().bytes_read
     }
 }
 
 impl Chain {
-    /// The files of a chain that goes on from `before`, whose state was in memory when they were written; `None`: not all of them were
-    /// read back.
+    /// Opens a chain that succeeds `before` and was written from a state in memory. Returns `None` unless all its files
+    /// were verified.
     pub fn after(
         before: Option<&Arc<Chain>>,
         disk: &dyn Disk,
@@ -198,58 +200,62 @@ impl Chain {
         };
         let known = before.and_then(|before| before.files.lock().clone());
         let files = Files::open(disk, lineage, chain, known.as_deref(), false)?;
-        let mut chain = Chain::new(files, tip, Proof::default(), false);
-        // One that was broken led to another state, of which nothing is in its files.
-        if let Some(sound) = before.filter(|before| before.broken.get().is_none()) {
-            chain.broken = sound.broken.clone();
+        let mut chain = Chain::new(files, tip, Verification::default(), false);
+        // Do not inherit a corruption: the corrupt state was replaced, and none of it is in these files.
+        if let Some(intact) = before.filter(|before| before.broken.get().is_none()) {
+            chain.broken = intact.broken.clone();
         }
         Ok(Some(Arc::new(chain)))
     }
 
-    fn new(files: Files, tip: &FileRef, proof: Proof, keeps_all: bool) -> Self {
+    fn new(files: Files, tip: &FileRef, verification: Verification, keeps_all: bool) -> Self {
         Self {
             files: Mutex::new(Some(Arc::new(files))),
             tip: tip.clone(),
-            unread: AtomicUsize::new(proof.parts.len()),
-            proof: Mutex::new(proof),
-            hurried: Mutex::default(),
+            unread: AtomicUsize::new(verification.parts.len()),
+            verification: Mutex::new(verification),
+            prioritized: Mutex::default(),
             broken: Arc::default(),
             keeps_all,
         }
     }
 
-    /// Counts a part that was read for the first time.
+    /// Adds a part to the running checksum if this is its first read.
     fn count(&self, files: &Files, low: &Key, high: Option<&Key>, pages: &[Page]) {
-        let mut proof = self.proof.lock();
-        proof.bytes_read = files.bytes_read.load(Ordering::Relaxed);
-        let Ok(part) = proof.parts.binary_search_by(|(begin, _)| begin.cmp(low)) else {
+        let mut verification = self.verification.lock();
+        verification.bytes_read = files.bytes_read.load(Ordering::Relaxed);
+        let Ok(part) = verification
+            .parts
+            .binary_search_by(|(begin, _)| begin.cmp(low))
+        else {
             return;
         };
-        let end = proof.parts.get(part + 1).map(|(end, _)| end);
-        if !proof.parts[part].1 || end != high {
+        let end = verification.parts.get(part + 1).map(|(end, _)| end);
+        if !verification.parts[part].1 || end != high {
             return;
         }
-        proof.parts[part].1 = false;
+        verification.parts[part].1 = false;
         let sums = pages.iter().map(|page| page.leaf().sum());
-        proof.sum = sums.fold(proof.sum, u128::wrapping_add);
+        verification.sum = sums.fold(verification.sum, u128::wrapping_add);
         if self.unread.load(Ordering::Relaxed) == 1 {
-            // Whoever let changes wait for them finds them loaded.
-            self.hurried.lock().clear();
+            // This is the last part, so all prioritized parts are loaded.
+            self.prioritized.lock().clear();
             if self.keeps_all {
                 *self.files.lock() = None;
             }
-            if let Err(what) = has_root(&self.tip, Root(proof.sum)) {
+            if let Err(what) = has_root(&self.tip, Root(verification.sum)) {
                 let what = format!("{}: {what}", self.tip.name);
                 let _ = self.broken.set(Broken { what, range: None });
             }
         }
-        // Last, so that whoever finds everything loaded knows whether it is sound.
+        // Decrement last, so that a thread that sees everything loaded also sees the result of the verification.
         self.unread.fetch_sub(1, Ordering::Release);
     }
 }
 
 impl Files {
-    /// `known`: files that are open already. With `keeps`, what was read of increments is kept for the next part.
+    /// Opens the files of a chain, reusing those in `known`. If `keeps` is set, blocks of increments are cached for
+    /// other parts.
     fn open(
         disk: &dyn Disk,
         lineage: Lineage,
@@ -266,9 +272,10 @@ impl Files {
                 None => Arc::new(open_named(disk, lineage, file)?),
             };
             sources.push(Source {
-                pages: match keeps && at > 0 {
-                    true => file.blocks.iter().map(|_| OnceLock::new()).collect(),
-                    false => Vec::new(),
+                pages: if keeps && at > 0 {
+                    file.blocks.iter().map(|_| OnceLock::new()).collect()
+                } else {
+                    Vec::new()
                 },
                 last: LastRead::default(),
                 file,
@@ -287,8 +294,8 @@ impl Files {
         sources.map(|source| &source.file)
     }
 
-    /// All parts that can't be read if this range can't: they have a broken block in common.
-    fn all_broken(&self, low: &Key, high: Option<&Key>) -> Option<(Key, Option<Key>)> {
+    /// Returns the key range of all parts that share a corrupt block with the given range.
+    fn corrupt_range(&self, low: &Key, high: Option<&Key>) -> Option<(Key, Option<Key>)> {
         let broken = self.all().find_map(|file| {
             let mut touched = touched(&file.blocks, low, high);
             touched.find(|block| file.read(*block).is_err())
@@ -320,7 +327,7 @@ impl Files {
     }
 }
 
-/// The blocks that touch a range.
+/// Returns the blocks that overlap a key range.
 fn touched<'a>(
     blocks: &'a Blocks,
     low: &Key,
@@ -334,7 +341,7 @@ fn touched<'a>(
 }
 
 impl Source {
-    /// What it has of a range.
+    /// Reads this file's pages within a key range.
     fn within(
         &self,
         low: &Key,
@@ -369,16 +376,16 @@ impl PageSource for Chain {
         let files = self.files.lock().clone();
         let files = files.expect("there are files until every part was loaded once");
         let mut pages = files.read(low, high).unwrap_or_else(|error| {
-            // The first that was found stays.
+            // Keep the first corruption that was found.
             let _ = self.broken.set(Broken {
                 what: error.to_string(),
-                range: files.all_broken(low, high),
+                range: files.corrupt_range(low, high),
             });
             vec![Page::new(low.clone(), high.cloned(), Leaf::empty(0))]
         });
         self.count(&files, low, high, &pages);
         if !self.keeps_all {
-            // Otherwise each would hold the whole block that it was read with.
+            // Copy the pages, or each would keep its whole block in memory.
             for page in &mut pages {
                 *page = page.detached();
             }
@@ -399,7 +406,7 @@ impl PageSource for Chain {
     }
 
     fn hurry(&self, parts: Vec<Part>) {
-        self.hurried.lock().extend(parts);
+        self.prioritized.lock().extend(parts);
     }
 }
 

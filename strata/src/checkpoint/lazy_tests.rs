@@ -1,4 +1,4 @@
-//! A state that is used while it is loaded.
+//! Tests that use a state while it is being loaded.
 
 use super::tests::{history, machine, open, put, write};
 use super::*;
@@ -10,8 +10,8 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use std::ops::ControlFlow;
 
-/// The chain of [`history`], whose files were read back.
-fn proved(disk: &SimDisk) -> Checkpoints {
+/// Returns the checkpoints of [`history`], whose files were verified by reading them back.
+fn verified_checkpoints(disk: &SimDisk) -> Checkpoints {
     history(disk, &mut 0).unwrap();
     let checkpoints = open(disk);
     assert!(checkpoints.manifest().chain().len() > 2);
@@ -20,13 +20,13 @@ fn proved(disk: &SimDisk) -> Checkpoints {
 
 fn later(checkpoints: &Checkpoints) -> (Machine, lazy::Rest) {
     let loaded = checkpoints.load_later(1, None).unwrap();
-    (loaded.machine, loaded.rest.expect("all files are proved"))
+    (loaded.machine, loaded.rest.expect("all files are verified"))
 }
 
 #[test]
-fn a_state_is_right_whatever_is_asked_of_it_before_it_is_loaded() {
+fn a_state_is_correct_while_it_is_being_loaded() {
     let disk = SimDisk::new();
-    let checkpoints = proved(&disk);
+    let checkpoints = verified_checkpoints(&disk);
     let (whole, bytes) = (machine(409), checkpoints.manifest().chain()[0].bytes);
     let (read, rest) = later(&checkpoints);
     assert!(!rest.is_loaded() && rest.bytes_read() < bytes / 4);
@@ -35,27 +35,27 @@ fn a_state_is_right_whatever_is_asked_of_it_before_it_is_loaded() {
     }
     assert!(!rest.is_loaded());
 
-    // Another one goes on at once, and is captured before the rest is there.
+    // A second copy is modified immediately, and captured before the rest is loaded.
     let (mut changed, rest) = later(&checkpoints);
-    let mut as_well = machine(409);
+    let mut expected = machine(409);
     for at in 410..=500 {
         put(&mut changed, at);
-        put(&mut as_well, at);
+        put(&mut expected, at);
         if at % 5 == 0 {
             rest.load_next();
         }
     }
     assert_eq!(
         changed.capture_changed(409).len(),
-        as_well.capture_changed(409).len()
+        expected.capture_changed(409).len()
     );
-    assert_eq!(changed, as_well);
+    assert_eq!(changed, expected);
     while rest.load_next() {}
     assert!(rest.is_loaded() && changed.broken().is_none());
-    assert_eq!(changed, as_well);
+    assert_eq!(changed, expected);
 }
 
-/// Entries that write keys all over the state, and some that it did not have.
+/// Returns entries that write keys throughout the state, including new ones.
 fn log(from: Index, to: Index) -> Vec<Entry> {
     let entries = (from..=to).map(|index| {
         let key = match index % 10 {
@@ -87,22 +87,22 @@ fn log(from: Index, to: Index) -> Vec<Entry> {
 #[test]
 fn a_log_is_applied_without_loading_what_it_touches() {
     let disk = SimDisk::new();
-    let checkpoints = proved(&disk);
-    let mut as_well = machine(409);
+    let checkpoints = verified_checkpoints(&disk);
+    let mut expected = machine(409);
     let (mut replayed, rest) = later(&checkpoints);
     let read = rest.bytes_read();
     for (from, to) in [(410, 700), (701, 900)] {
-        as_well.replay(&log(from, to), 1).unwrap();
+        expected.replay(&log(from, to), 1).unwrap();
         replayed.replay(&log(from, to), 1).unwrap();
     }
     assert_eq!(rest.bytes_read(), read);
     assert!(replayed.has_waiting());
-    // Whoever asks for a key gets what was written last.
-    assert_eq!(replayed.get("k100"), as_well.get("k100"));
+    // A read sees the deferred writes.
+    assert_eq!(replayed.get("k100"), expected.get("k100"));
     assert!(replayed.clone().has_waiting());
     put(&mut replayed, 901);
-    put(&mut as_well, 901);
-    // What waits is loaded first.
+    put(&mut expected, 901);
+    // Parts with deferred changes are loaded first.
     for _ in 0..replayed.counters().pages {
         rest.load_next();
         replayed.take_in(2);
@@ -110,56 +110,59 @@ fn a_log_is_applied_without_loading_what_it_touches() {
     assert!(!replayed.has_waiting());
     assert_eq!(
         (replayed.keys(), replayed.bytes()),
-        (as_well.keys(), as_well.bytes())
+        (expected.keys(), expected.bytes())
     );
-    assert_eq!(replayed, as_well);
+    assert_eq!(replayed, expected);
     while rest.load_next() {}
     assert_eq!(replayed.broken(), None);
 }
 
 #[test]
-fn a_capture_has_the_changes_that_still_waited() {
+fn a_capture_includes_deferred_changes() {
     let disk = SimDisk::new();
-    let checkpoints = proved(&disk);
-    let mut as_well = machine(409);
+    let checkpoints = verified_checkpoints(&disk);
+    let mut expected = machine(409);
     let (mut replayed, _rest) = later(&checkpoints);
-    as_well.replay(&log(410, 600), 1).unwrap();
+    expected.replay(&log(410, 600), 1).unwrap();
     replayed.replay(&log(410, 600), 1).unwrap();
     let changed = |machine: &mut Machine| machine.capture_changed(409).len();
-    assert_eq!(changed(&mut replayed), changed(&mut as_well));
+    assert_eq!(changed(&mut replayed), changed(&mut expected));
     let root = |machine: &mut Machine| machine.capture().pages.sum();
-    assert_eq!(root(&mut replayed), root(&mut as_well));
+    assert_eq!(root(&mut replayed), root(&mut expected));
 }
 
 #[test]
-fn cold_pages_go_and_come_back_as_they_were() {
+fn evicted_pages_are_reloaded_unchanged() {
     for seed in 0..30 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let disk = SimDisk::new();
         let mut checkpoints = open(&disk);
         checkpoints.prove(true);
         checkpoints.serve_cold(0, None);
-        let (mut cold, mut as_well) = (machine(400), machine(400));
-        let mut least = u64::MAX;
+        let (mut cold, mut expected) = (machine(400), machine(400));
+        let mut min_in_memory = u64::MAX;
         for at in 401..=900 {
             put(&mut cold, at);
-            put(&mut as_well, at);
+            put(&mut expected, at);
             let key = format!("k{:03}", rng.random_range(0..400));
-            assert_eq!(cold.get(&key), as_well.get(&key), "{key}, seed {seed}");
+            assert_eq!(cold.get(&key), expected.get(&key), "{key}, seed {seed}");
             cold.keep_within(0, 3);
-            least = least.min(cold.bytes_in_memory());
+            min_in_memory = min_in_memory.min(cold.bytes_in_memory());
             if rng.random_ratio(1, 40) {
                 write(&mut checkpoints, &mut cold).unwrap();
                 let (files, index) = checkpoints.cold_files().expect("all were read back");
                 cold.is_in(files, index);
             }
         }
-        assert!(least < cold.counters().bytes / 2, "{least}, seed {seed}");
-        assert_eq!(cold, as_well, "seed {seed}");
-        // And after a restart that keeps as little in memory.
+        assert!(
+            min_in_memory < cold.counters().bytes / 2,
+            "{min_in_memory}, seed {seed}"
+        );
+        assert_eq!(cold, expected, "seed {seed}");
+        // The same holds after a restart with the same memory limit.
         let at = checkpoints.newest().index;
         let loaded = open(&disk).load_later(1, Some(0)).unwrap();
-        let rest = loaded.rest.expect("all files are proved");
+        let rest = loaded.rest.expect("all files are verified");
         while rest.load_next() {}
         let bytes = loaded.machine.bytes_in_memory();
         assert!(rest.is_loaded() && bytes < loaded.machine.counters().bytes / 3);
@@ -169,9 +172,9 @@ fn cold_pages_go_and_come_back_as_they_were() {
 }
 
 #[test]
-fn files_of_old_checkpoints_are_let_go_though_all_pages_have_room() {
+fn old_checkpoint_files_are_released_even_if_all_pages_fit() {
     let disk = SimDisk::new();
-    let mut checkpoints = proved(&disk);
+    let mut checkpoints = verified_checkpoints(&disk);
     checkpoints.prove(true);
     let loaded = checkpoints.load_later(1, Some(u64::MAX)).unwrap();
     let (mut machine, rest) = (loaded.machine, loaded.rest.unwrap());
@@ -192,7 +195,7 @@ fn files_of_old_checkpoints_are_let_go_though_all_pages_have_room() {
 #[test]
 fn files_that_were_not_read_back_are_loaded_first() {
     let disk = SimDisk::new();
-    let mut checkpoints = proved(&disk);
+    let mut checkpoints = verified_checkpoints(&disk);
     let file = checkpoints.manifest.files.last_mut().unwrap();
     file.proved = None;
     let loaded = checkpoints.load_later(1, None).unwrap();
@@ -201,9 +204,9 @@ fn files_that_were_not_read_back_are_loaded_first() {
 }
 
 #[test]
-fn a_part_that_is_found_broken_ends_the_use_of_the_state() {
+fn a_corrupt_part_makes_the_state_unusable() {
     let disk = SimDisk::new();
-    let checkpoints = proved(&disk);
+    let checkpoints = verified_checkpoints(&disk);
     let full = checkpoints.manifest().chain()[0].clone();
     let mut file = disk.open(&full.name).unwrap();
     let mut byte = [0];
@@ -217,7 +220,7 @@ fn a_part_that_is_found_broken_ends_the_use_of_the_state() {
         what.contains(&full.name) && what.contains("checksum"),
         "{what}"
     );
-    // Nor is it written again.
+    // A corrupt state is not written to a checkpoint either.
     let mut again = open(&disk);
     let mut machine = machine.clone();
     put(&mut machine, 410);
@@ -240,7 +243,7 @@ fn a_part_that_is_found_broken_ends_the_use_of_the_state() {
 #[test]
 fn parts_are_in_order_and_without_gap() {
     let disk = SimDisk::new();
-    let (machine, _rest) = later(&proved(&disk));
+    let (machine, _rest) = later(&verified_checkpoints(&disk));
     let pages = machine.clone().capture().pages;
     let mut reached: Vec<u8> = Vec::new();
     let all = |_: &[u8], _: Option<&[u8]>, _| true;

@@ -1,7 +1,7 @@
-//! The manifest: the one record of what makes up the state.
+//! The manifest: the authoritative list of the files that make up the state.
 //!
-//! One line of JSON and its checksum ([`line`]). Replaced as a whole by write, sync, rename and sync of the folder; a
-//! reader sees the old one or the new one.
+//! It is one line of JSON and its checksum ([`line`]). It is replaced atomically by write, sync, rename and directory
+//! sync, so a reader sees either the old manifest or the new one.
 
 use super::chain::Plan;
 use super::file::FileHeader;
@@ -16,47 +16,47 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 pub const NAME: &str = "MANIFEST";
-/// 3: files may be noted as proved.
+/// The current format version. Version 3 added `proved`.
 const VERSION: u32 = 3;
-/// The oldest version that is read.
+/// The oldest readable version.
 const OLDEST_VERSION: u32 = 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     pub version: u32,
-    /// Grows with every start of the server.
+    /// Increases with every start of the server.
     pub boot: u64,
-    /// Changes when a state of the past is restored: files of two histories don't mix.
+    /// Changes when a past state is restored, so that files from different histories cannot mix.
     pub lineage: Lineage,
-    /// All checkpoint files, in the order of their targets. The last is the end of the chain to restart from;
-    /// others belong to it, or to restore points that are kept.
+    /// All checkpoint files in index order. The last ends the chain to restart from. The others belong to that chain or
+    /// to retained restore points.
     pub files: Vec<FileRef>,
-    /// Images installed from leaders since the data folder was made.
+    /// Snapshots installed from leaders since the data directory was created.
     pub installed_total: u64,
 }
 
-/// A checkpoint file: the state at its target, or what changed on the way there.
+/// A checkpoint file, which holds either the full state at its index or the changes since its base.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FileRef {
     pub name: String,
     pub level: u8,
-    /// Index of the state that it is laid on; 0: it is full.
+    /// Index of the state on which it is overlaid, or 0 for a full file.
     pub base: Index,
     pub meta: SnapshotMeta,
     pub root: Root,
     pub bytes: u64,
     pub pages: u64,
-    /// When it was written, in milliseconds since 1970.
+    /// The Unix time in milliseconds at which it was written.
     pub time_ms: u64,
-    /// It was read back after it was written, and was right: what the state at its target has.
+    /// The size of the state at its index. Set only if the file was verified by reading it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proved: Option<Size>,
 }
 
 impl FileRef {
-    /// One that is still to be written. Its name is unique also among histories that went different ways.
+    /// Describes a file that is about to be written. Its name is unique even across diverged histories.
     pub fn planned(plan: Plan, meta: SnapshotMeta, root: Root, time_ms: u64) -> Self {
         let Plan { level, base } = plan;
         let kind = match base {
@@ -77,7 +77,7 @@ impl FileRef {
         }
     }
 
-    /// What the file says of itself.
+    /// Returns the file's header.
     pub fn header(&self, lineage: Lineage) -> FileHeader {
         FileHeader {
             lineage,
@@ -88,7 +88,7 @@ impl FileRef {
         }
     }
 
-    /// `full 1000`, `L1 1000..1600`.
+    /// Formats the file as, for example, `full 1000` or `L1 1000..1600`.
     pub fn describe(&self) -> String {
         if self.base == 0 {
             format!("full {}", self.meta.index)
@@ -110,12 +110,13 @@ impl FileRef {
     }
 }
 
-/// Which restore points stay, besides the newest.
+/// The retention policy for restore points. The newest is always kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keep {
-    /// The last so many.
+    /// Number of most recent restore points to keep.
     pub last: usize,
-    /// The newest of each of the last so many hours, and days, that have one.
+    /// Number of recent hours (and, for `daily`, days) whose newest restore point is kept. Only those with a restore
+    /// point count.
     pub hourly: usize,
     pub daily: usize,
 }
@@ -138,12 +139,12 @@ impl Manifest {
             .map_or_else(Vec::new, |tip| self.chain_to(tip.meta.index))
     }
 
-    /// Index of the oldest restore point; 0: there is none.
+    /// Returns the index of the oldest restore point, or 0 if there is none.
     pub fn oldest(&self) -> Index {
         self.files.first().map_or(0, |file| file.meta.index)
     }
 
-    /// The files that make up the state at a restore point; empty if it is none.
+    /// Returns the files that make up the state at `target`, or none if it is not a restore point.
     pub fn chain_to(&self, target: Index) -> Vec<FileRef> {
         let mut chain = Vec::new();
         let mut wanted = target;
@@ -152,14 +153,14 @@ impl Manifest {
                 return Vec::new();
             };
             chain.push(file.clone());
-            // A base is always earlier: this ends.
+            // The index strictly decreases, so the loop terminates.
             wanted = file.base.min(wanted - 1);
         }
         chain.reverse();
         chain
     }
 
-    /// Forgets the files that no kept restore point needs. By reachability, never by age alone.
+    /// Drops the files that no retained restore point needs. This is decided by reachability, never by age alone.
     pub fn retain(&mut self, keep: Keep) {
         let mut points: Vec<&FileRef> = self.files.iter().rev().take(keep.last.max(1)).collect();
         for (span_ms, count) in [(3_600_000, keep.hourly), (86_400_000, keep.daily)] {
@@ -186,12 +187,12 @@ impl Manifest {
         self.files.retain(|file| needed.contains(&file.meta.index));
     }
 
-    /// Reads the manifest; an empty one if there is none.
+    /// Reads the manifest, or returns an empty one if there is none.
     pub fn read(disk: &dyn Disk) -> Result<Self, CheckpointError> {
         Ok(Self::find(disk)?.unwrap_or_else(Self::first))
     }
 
-    /// That of a new folder.
+    /// Returns the manifest of a new data directory.
     fn first() -> Self {
         Self {
             version: VERSION,
@@ -199,8 +200,8 @@ impl Manifest {
         }
     }
 
-    /// Reads the manifest of a folder that a server starts on. One that holds anything else and no manifest has lost it:
-    /// nothing says which of its files are the state.
+    /// Reads the manifest at server startup. Fails if the directory has data but no manifest, because it is then
+    /// unknown which files make up the state.
     pub fn read_or_begin(disk: &dyn Disk) -> Result<Self, CheckpointError> {
         match Self::find(disk)? {
             Some(manifest) => Ok(manifest),
@@ -208,7 +209,7 @@ impl Manifest {
         }
     }
 
-    /// That of a folder that has none: it must be empty.
+    /// Returns the initial manifest for a directory that has none. Fails unless the directory is empty.
     pub fn begin(disk: &dyn Disk) -> Result<Self, CheckpointError> {
         match leftover(disk)? {
             None => Ok(Self::first()),
@@ -216,7 +217,7 @@ impl Manifest {
         }
     }
 
-    /// Reads the manifest; `None`: there is none.
+    /// Reads the manifest, if there is one.
     pub fn find(disk: &dyn Disk) -> Result<Option<Self>, CheckpointError> {
         let failed = io_error(NAME);
         let corrupt = |what: String| corrupt(NAME, 0, what);
@@ -228,9 +229,9 @@ impl Manifest {
         }))
     }
 
-    /// Puts it in the place of the one before: the commit point of whatever it names.
+    /// Atomically replaces the manifest. This is the commit point for the files that it lists.
     pub fn write(&self, disk: &dyn Disk) -> Result<(), CheckpointError> {
-        // Where nothing is new in it, programs of before can still read it.
+        // Write the oldest version if no new field is used, so that earlier programs can still read it.
         let is_new = self.files.iter().any(|file| file.proved.is_some());
         let manifest = Self {
             version: if is_new { VERSION } else { OLDEST_VERSION },
@@ -241,13 +242,13 @@ impl Manifest {
     }
 }
 
-/// A file that is only made in a folder with a manifest, if there is one.
+/// Returns the name of a file that only exists in directories with a manifest, if there is one.
 pub fn leftover(disk: &dyn Disk) -> Result<Option<String>, CheckpointError> {
     let beside = |file: &String| [owner::NAME, log::REACH].contains(&file.as_str());
-    let list = |folder| found(disk.list(folder)).map_err(io_error(folder));
-    for folder in [FOLDER, log::FOLDER, log::ARCHIVE] {
-        if let Some(file) = list(folder)?.unwrap_or_default().first() {
-            return Ok(Some(format!("{folder}/{file}")));
+    let list = |directory| found(disk.list(directory)).map_err(io_error(directory));
+    for directory in [FOLDER, log::FOLDER, log::ARCHIVE] {
+        if let Some(file) = list(directory)?.unwrap_or_default().first() {
+            return Ok(Some(format!("{directory}/{file}")));
         }
     }
     Ok(list("")?.into_iter().flatten().find(beside))
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_kept_restore_point_needs_stays_and_nothing_else() {
+    fn only_files_needed_by_retained_restore_points_are_kept() {
         let full = chain::FULL;
         let files = [
             (full, 0, 10),
@@ -314,7 +315,7 @@ mod tests {
         files
             .files
             .push(FileRef::for_tests(chain::FULL, 0, 9_500, 1));
-        // Times are the index in seconds: hours 0, 1, 2 and 2.
+        // Each file's time is its index in seconds, which gives hours 0, 1, 2 and 2.
         files.retain(Keep {
             last: 1,
             hourly: 2,

@@ -1,15 +1,14 @@
-//! Checkpoints of the machine at exact log indices: full files and increments, and the manifest that says which of
-//! them are the state.
+//! Full and incremental checkpoints of the state machine at exact log indexes, and the manifest that lists them.
 //!
-//! Order that survives a crash after every step: the file is written under its final name, which nothing refers to
-//! yet, and synced, then its folder; then the manifest names it, by write, sync, rename and sync. That rename is
-//! the commit point: before it the old chain counts, after it the new one. Only then may the log be cut and files
-//! removed that nothing needs. An image from a leader takes the same way: received, laid over the state,
-//! verified as a whole, written as one file, committed by the manifest.
+//! The order of writes is crash safe. A file is written under its final name, which nothing refers to yet, and then the
+//! file and its directory are synced. The manifest is then replaced by write, sync, rename and sync. That rename is the
+//! commit point between the old chain and the new one. Only afterwards may the log be truncated and obsolete files
+//! removed. A leader's snapshot takes the same path: it is received, overlaid on the state, verified as a whole,
+//! written as one file and committed by the manifest.
 //!
-//! [`chain`] decides what a checkpoint is based on, [`mod@file`] is the bytes, [`pace`] how fast they are written,
-//! [`restore`] the way back, [`lazy`] a way back that does not wait until all is loaded, [`staging`] what
-//! comes from a leader, [`install`] how that becomes the state.
+//! [`chain`] chooses a checkpoint's base, [`mod@file`] defines the format and [`pace`] throttles writes. [`restore`]
+//! loads a state completely and [`lazy`] on demand. [`staging`] collects a leader's snapshot and [`install`] makes it
+//! the state.
 
 mod blocks;
 pub mod chain;
@@ -49,7 +48,7 @@ use std::time::Instant;
 
 pub const FOLDER: &str = "checkpoint";
 
-#[deprecated(note = "it is called raft::ImagePiece")]
+#[deprecated(note = "renamed to raft::ImagePiece")]
 pub type Piece = crate::raft::ImagePiece;
 
 #[derive(Debug, thiserror::Error)]
@@ -64,20 +63,20 @@ pub enum CheckpointError {
     },
     #[error("{file}: {source}")]
     Image { file: String, source: ImageError },
-    /// Nothing says which files are the state.
+    /// The manifest is missing, so it is unknown which files make up the state.
     #[error(
-        "MANIFEST: missing, though there is {found}; nothing was changed. Bring it back from a copy, or begin with an \
-         empty folder"
+        "MANIFEST: missing, though there is {found}; nothing was changed. Restore it from a copy, or start with an \
+         empty directory"
     )]
     NoManifest { found: String },
-    /// What was to be written can't be right; nothing was.
-    #[error("{file} is not written: {what}")]
+    /// The data to be written is inconsistent, so nothing was written.
+    #[error("{file} was not written: {what}")]
     Refused { file: String, what: String },
 }
 
 type Result<T> = std::result::Result<T, CheckpointError>;
 
-/// What a checkpoint is written from.
+/// The captured data from which a checkpoint is written.
 #[derive(Clone, Debug)]
 pub struct Captured {
     pub applied: Index,
@@ -87,14 +86,14 @@ pub struct Captured {
 
 #[derive(Clone, Debug)]
 pub enum Source {
-    /// The whole state, from which the changed pages are picked while it is written.
+    /// The whole state. The changed pages are selected while writing.
     State(Box<Capture>),
-    /// The changed pages only, picked at the capture.
+    /// Only the changed pages, selected at capture time.
     Changed(Vec<Page>),
 }
 
 impl Captured {
-    /// All of a state.
+    /// Wraps a capture of the whole state.
     pub fn state(capture: Capture) -> Self {
         Self {
             applied: capture.applied,
@@ -113,7 +112,7 @@ impl Captured {
         }
     }
 
-    /// What the whole state has, where it was captured.
+    /// Returns the size of the whole state, if the whole state was captured.
     fn size(&self) -> Option<Size> {
         match &self.source {
             Source::State(capture) => Some(capture.pages.size()),
@@ -121,7 +120,7 @@ impl Captured {
         }
     }
 
-    /// What of the state could not be loaded, if anything.
+    /// Describes the part of the state that could not be loaded, if any.
     pub fn broken(&self) -> Option<&str> {
         match &self.source {
             Source::State(capture) => capture.pages.broken().map(|broken| broken.what.as_str()),
@@ -130,40 +129,40 @@ impl Captured {
     }
 }
 
-/// How checkpoints are made and kept.
+/// The checkpoint strategy and retention policy.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Policy {
     pub mode: Mode,
     pub keep: Keep,
 }
 
-/// The checkpoints of one data folder.
+/// The checkpoints of one data directory.
 pub struct Checkpoints {
     disk: Arc<dyn Disk>,
     manifest: Manifest,
     policy: Policy,
     staging: Option<Staging>,
-    /// Files are read back after they were written.
-    proves: bool,
-    /// Of the state so many bytes may be in memory; cold pages are read from the files.
+    /// Whether files are verified by reading them back after writing.
+    verifies: bool,
+    /// Maximum bytes of state in memory. Evicted pages are read from the files.
     memory: Option<u64>,
-    /// The files that were last opened for that.
+    /// The chain that was last opened to serve evicted pages.
     open: Option<Arc<lazy::Chain>>,
 }
 
 impl Checkpoints {
-    /// Reads the manifest, or begins with an empty one in an empty folder, and counts this start. `least_boot` is a
-    /// lower bound for the boot number.
-    pub fn open(disk: Arc<dyn Disk>, least_boot: u64, policy: Policy) -> Result<Self> {
-        let mut all = Self::open_shards(vec![disk], least_boot, policy)?;
+    /// Reads the manifest, or creates one in an empty directory, and increments the boot counter to at least
+    /// `min_boot`.
+    pub fn open(disk: Arc<dyn Disk>, min_boot: u64, policy: Policy) -> Result<Self> {
+        let mut all = Self::open_shards(vec![disk], min_boot, policy)?;
         Ok(all.swap_remove(0))
     }
 
-    /// Those of all shards of a server. The first one notes the number of this start: a sync for each would keep a server with many
-    /// shards waiting.
+    /// Opens the checkpoints of all shards of a server. Only the first shard persists the boot counter, because a sync
+    /// per shard would slow down startup.
     pub fn open_shards(
         disks: Vec<Arc<dyn Disk>>,
-        least_boot: u64,
+        min_boot: u64,
         policy: Policy,
     ) -> Result<Vec<Self>> {
         let mut all = Vec::new();
@@ -173,54 +172,54 @@ impl Checkpoints {
             all.push((disk, manifest));
         }
         let last = all.iter().map(|(_, manifest)| manifest.boot).max();
-        let boot = least_boot.max(last.unwrap_or_default() + 1);
+        let boot = min_boot.max(last.unwrap_or_default() + 1);
         let opened = all.into_iter().enumerate();
         let opened = opened.map(|(at, (disk, mut manifest))| {
-            // No server has started on it yet: it may have no manifest.
+            // No server has started on this directory yet, so it may have no manifest.
             let is_new = std::mem::replace(&mut manifest.boot, boot) == 0;
             if at == 0 || is_new {
                 manifest.write(disk.as_ref())?;
             }
-            Ok(Self::of(disk, manifest, policy))
+            Ok(Self::with_manifest(disk, manifest, policy))
         });
         opened.collect()
     }
 
-    /// A folder of a new lineage, which no server has used yet.
+    /// Prepares an unused directory for a new lineage.
     pub fn begin(disk: Arc<dyn Disk>, lineage: Lineage, policy: Policy) -> Result<Self> {
         disk.create_folder(FOLDER).map_err(io_error(FOLDER))?;
         let mut manifest = Manifest::read(disk.as_ref())?;
         manifest.lineage = lineage;
-        Ok(Self::of(disk, manifest, policy))
+        Ok(Self::with_manifest(disk, manifest, policy))
     }
 
-    fn of(disk: Arc<dyn Disk>, manifest: Manifest, policy: Policy) -> Self {
+    fn with_manifest(disk: Arc<dyn Disk>, manifest: Manifest, policy: Policy) -> Self {
         Self {
             disk,
             manifest,
             policy,
             staging: None,
-            proves: false,
+            verifies: false,
             memory: None,
             open: None,
         }
     }
 
-    /// From now on files are read back after they were written, or not any more. A state can be served before it is loaded
-    /// only if all of its files were.
+    /// Sets whether files are verified by reading them back. A state can be loaded lazily only if all its files were
+    /// verified.
     pub fn prove(&mut self, yes: bool) {
-        self.proves = yes;
+        self.verifies = yes;
     }
 
-    /// From now on only so many bytes of the state are to be in memory, and cold pages are read from the newest checkpoint. `rest`: what
-    /// the state is being loaded by.
+    /// Limits the state in memory to `memory` bytes, with evicted pages served from the newest checkpoint. `rest` is
+    /// the state's background loader, if any.
     pub fn serve_cold(&mut self, memory: u64, rest: Option<&lazy::Rest>) {
         self.memory = Some(memory);
         self.open = rest.map(|rest| rest.chain().clone());
     }
 
-    /// The files that have the state as it was at the newest checkpoint, and its index. `None` where nobody reads them, or they
-    /// can't be relied on: then those from before go on to serve.
+    /// Opens the newest checkpoint to serve evicted pages, and returns it with its index. Returns `None` if memory is
+    /// unlimited or the files cannot be trusted, in which case the previous files stay in use.
     pub fn cold_files(&mut self) -> Option<(Arc<dyn PageSource>, Index)> {
         self.memory?;
         let (disk, manifest) = (self.disk.as_ref(), &self.manifest);
@@ -235,13 +234,13 @@ impl Checkpoints {
         &self.manifest
     }
 
-    /// The newest checkpoint; the default if there is none.
+    /// Returns the metadata of the newest checkpoint, or the default if there is none.
     pub fn newest(&self) -> SnapshotMeta {
         let newest = self.manifest.files.last();
         newest.map(|file| file.meta.clone()).unwrap_or_default()
     }
 
-    /// Loads the state that the manifest names: an empty one if there is none.
+    /// Loads the state that the manifest describes, which is empty if there is no checkpoint.
     pub fn load(&self, threads: usize) -> Result<Loaded> {
         let manifest = &self.manifest;
         restore::load(
@@ -252,7 +251,7 @@ impl Checkpoints {
         )
     }
 
-    /// The same state, of which most may still have to be loaded, and only so many bytes are to be in memory.
+    /// Like [`Self::load`], but loads lazily if possible and keeps at most `memory` bytes loaded.
     pub fn load_later(&self, threads: usize, memory: Option<u64>) -> Result<Loaded> {
         let manifest = &self.manifest;
         let began = Instant::now();
@@ -269,8 +268,8 @@ impl Checkpoints {
         }
     }
 
-    /// Writes a captured state as planned and makes it the one to restart from; returns its file. One that is not
-    /// newer than the newest changes nothing.
+    /// Writes a captured state according to `plan`, commits it as the checkpoint to restart from, and returns its file.
+    /// Does nothing unless the state is newer than the newest checkpoint.
     pub fn write(
         &mut self,
         meta: &SnapshotMeta,
@@ -281,7 +280,7 @@ impl Checkpoints {
         self.write_at(meta, captured, plan, time_ms, None)
     }
 
-    /// The same, at a pace.
+    /// Like [`Self::write`], throttled by `pace`.
     pub fn write_at(
         &mut self,
         meta: &SnapshotMeta,
@@ -312,7 +311,7 @@ impl Checkpoints {
         Ok(Some(file))
     }
 
-    /// Writes a file that nothing refers to yet, durably. `size`: of the whole state, where it is known.
+    /// Durably writes a file that nothing refers to yet. `size` is the size of the whole state, if known.
     fn put(
         &self,
         mut file: FileRef,
@@ -332,7 +331,7 @@ impl Checkpoints {
         let header = file.header(lineage);
         let written = file::write(disk, &file.name, &header, pages, pace)?;
         (file.bytes, file.pages) = (written.bytes, written.pages);
-        file.proved = size.filter(|_| self.proves);
+        file.proved = size.filter(|_| self.verifies);
         if file.proved.is_some() {
             file::read_back(disk, &file.name, pages, pace)?;
         }
@@ -340,7 +339,7 @@ impl Checkpoints {
         Ok(file)
     }
 
-    /// Lets the manifest name a file that is durable.
+    /// Adds a durable file to the manifest.
     fn commit(&mut self, file: FileRef, lineage: Lineage, installed: u64) -> Result<()> {
         let mut manifest = self.manifest.clone();
         if manifest.lineage != lineage {
@@ -360,8 +359,8 @@ impl Checkpoints {
         self.remove_unreferenced()
     }
 
-    /// Removes the checkpoint files that the manifest does not name. Only to be called when the manifest has proved to be
-    /// the right one: its chain was loaded and the log continues it, or this server wrote it.
+    /// Removes the checkpoint files that the manifest does not list. Call this only if the manifest is known to be
+    /// current: either this server wrote it, or its chain was loaded and the log continues from it.
     pub fn remove_unreferenced(&self) -> Result<()> {
         let files = self.disk.list(FOLDER).map_err(io_error(FOLDER))?;
         let ours = files.iter().filter(|file| file.ends_with(".ckp"));
@@ -386,7 +385,7 @@ fn refused(file: &str, what: impl Into<String>) -> CheckpointError {
     CheckpointError::Refused { file, what }
 }
 
-/// The state whose pages came of this file.
+/// Creates a state machine from pages. `file` names their source in errors.
 fn machine_of(file: &str, pages: Pages, applied: Index) -> Result<Machine> {
     let file = file.to_owned();
     Machine::from_pages(pages, applied).map_err(|source| CheckpointError::Image { file, source })

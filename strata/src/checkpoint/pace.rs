@@ -1,42 +1,43 @@
-//! How fast a checkpoint is written.
+//! Throttles checkpoint writes.
 //!
-//! A burst of writing would hold up the log's syncs, and what this thread computes others can't while all processors are busy:
-//! either way every client would wait. So a checkpoint takes its time. It writes so many bytes a second at the most, more as long as
-//! nobody else writes, and uses a small part of one processor, or half of what the processors have left, if that is more. Unless more
-//! waits to be checkpointed than a server wants to keep in its log: then it hurries.
+//! A burst of writes would delay the log's syncs, and on a busy machine the CPU time would be taken from requests.
+//! Either way, every client would wait. So a checkpoint is limited to a byte rate, which is higher while nothing else
+//! writes. It is also limited to a small share of one CPU, or half of the idle CPU time if that is more. Throttling is
+//! suspended when the log's backlog grows too large.
 
 use nix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Shorter rests are not worth waking up for.
-const LEAST_REST: Duration = Duration::from_millis(2);
-/// Of the time of one processor, where all are busy.
+/// Minimum sleep. Shorter ones are not worth the wakeup.
+const MIN_SLEEP: Duration = Duration::from_millis(2);
+/// The share of one CPU to use when all are busy.
 const SHARE_IF_BUSY: f64 = 0.06;
-/// Of the time that processors have left.
+/// The share of idle CPU time to use.
 const SHARE_OF_IDLE: f64 = 0.5;
-/// How often it is looked what they have left.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Interval between samples of idle CPU time.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Where nobody has written for so long, a checkpoint has more of the disk.
+/// The disk counts as quiet after this long without other writes.
 const QUIET: Duration = Duration::from_secs(1);
-/// So many times the rate. Not all of it: other programs may use it, and one that is lent out may be slow for a while after a burst.
+/// Rate multiplier for a quiet disk. It is still limited, because other programs may use the disk, and a cloud disk may
+/// be throttled after a burst.
 const QUIET_SHARE: f64 = 8.0;
 
-/// Clones share whether there is a hurry.
+/// A checkpoint rate limit. Clones share the flag that suspends it.
 #[derive(Clone, Debug)]
 pub struct Pace {
     bytes_per_s: u64,
     others: Option<LastWrite>,
-    hurried: Arc<AtomicBool>,
+    is_urgent: Arc<AtomicBool>,
 }
 
-/// When others last wrote to the disk. Clones share it.
+/// The time of the last competing write to the disk. Clones share it.
 #[derive(Clone, Debug)]
 pub struct LastWrite {
     since: Instant,
-    /// Milliseconds after that; 0: never.
+    /// Milliseconds after `since`, or 0 if there was no write.
     at_ms: Arc<AtomicU64>,
 }
 
@@ -67,16 +68,16 @@ fn is_quiet(written_ms: u64, now_ms: u64) -> bool {
     written_ms == 0 || now_ms >= written_ms + QUIET.as_millis() as u64
 }
 
-/// One file while it is written.
-pub(super) struct Walk<'a> {
+/// The throttling state for one file.
+pub(super) struct Throttle<'a> {
     pace: &'a Pace,
-    /// From when on bytes are counted, and how many there were then.
+    /// The time and byte count at which the current rate window started.
     from: (Instant, u64),
-    /// Nobody else writes since then.
+    /// Whether the disk is quiet in this window.
     is_quiet: bool,
-    /// What this thread had computed when it last rested.
-    computed: Duration,
-    processors: Processors,
+    /// This thread's CPU time after its last sleep.
+    cpu_time: Duration,
+    cpus: CpuMonitor,
 }
 
 impl Pace {
@@ -84,45 +85,45 @@ impl Pace {
         Self {
             bytes_per_s: bytes_per_s.max(1),
             others: None,
-            hurried: Arc::default(),
+            is_urgent: Arc::default(),
         }
     }
 
-    /// The same with a hurry of its own.
+    /// Returns a copy with its own flag for suspending the limit.
     pub fn with_own_hurry(&self) -> Self {
         Self {
-            hurried: Arc::default(),
+            is_urgent: Arc::default(),
             ..self.clone()
         }
     }
 
-    /// So many bytes a second only while these others write, too.
+    /// Applies the base rate only while `others` shows recent writes, and a higher rate otherwise.
     pub fn beside(mut self, others: LastWrite) -> Self {
         self.others = Some(others);
         self
     }
 
-    /// From now on, writing rests or does not.
+    /// Suspends or resumes throttling.
     pub fn hurry(&self, yes: bool) {
-        self.hurried.store(yes, Ordering::Relaxed);
+        self.is_urgent.store(yes, Ordering::Relaxed);
     }
 
-    pub(super) fn begin(&self) -> Walk<'_> {
-        Walk {
+    pub(super) fn begin(&self) -> Throttle<'_> {
+        Throttle {
             pace: self,
             from: (Instant::now(), 0),
             is_quiet: false,
-            computed: computed(),
-            processors: Processors::default(),
+            cpu_time: cpu_time(),
+            cpus: CpuMonitor::default(),
         }
     }
 }
 
-impl Walk<'_> {
-    /// Waits until so many bytes, counted since the beginning, and the work for them are not too much.
+impl Throttle<'_> {
+    /// Sleeps as needed to keep within the rate and CPU limits. `bytes` is the total written so far.
     pub fn rest(&mut self, bytes: u64) {
-        if self.pace.hurried.load(Ordering::Relaxed) {
-            self.computed = computed();
+        if self.pace.is_urgent.load(Ordering::Relaxed) {
+            self.cpu_time = cpu_time();
             return;
         }
         let others = self.pace.others.as_ref();
@@ -134,54 +135,54 @@ impl Walk<'_> {
         let rate = self.pace.bytes_per_s as f64 * if is_quiet { QUIET_SHARE } else { 1.0 };
         let due = Duration::from_secs_f64(bytes.saturating_sub(before) as f64 / rate);
         let early = due.saturating_sub(since.elapsed());
-        let work = computed().saturating_sub(self.computed);
-        let rest = early.max(rest_after(work, self.processors.idle()));
-        if rest >= LEAST_REST {
+        let work = cpu_time().saturating_sub(self.cpu_time);
+        let rest = early.max(sleep_after(work, self.cpus.idle()));
+        if rest >= MIN_SLEEP {
             std::thread::sleep(rest);
-            self.computed = computed();
+            self.cpu_time = cpu_time();
         }
     }
 }
 
-/// After so much work, where so many processors have nothing to do; `None`: that is not known.
-fn rest_after(work: Duration, idle: Option<f64>) -> Duration {
+/// Returns how long to sleep after using `work` CPU time, given the number of idle CPUs, if it is known.
+fn sleep_after(work: Duration, idle: Option<f64>) -> Duration {
     let share = idle.map_or(1.0, |idle| (idle * SHARE_OF_IDLE).clamp(SHARE_IF_BUSY, 1.0));
     work.mul_f64(1.0 / share - 1.0)
 }
 
-/// What the processors of this machine have left.
+/// Measures the machine's idle CPU capacity.
 #[derive(Default)]
-struct Processors {
-    /// When it was looked, and how long all of them together had been idle until then.
-    looked: Option<(Instant, Duration)>,
+struct CpuMonitor {
+    /// The time of the last sample, and the total idle time of all CPUs at that point.
+    last_sample: Option<(Instant, Duration)>,
     idle: Option<f64>,
 }
 
-impl Processors {
-    /// How many had nothing to do lately; none as long as that is still being found out.
+impl CpuMonitor {
+    /// Returns the recent number of idle CPUs. It is 0 until the second sample, and `None` if it cannot be measured.
     fn idle(&mut self) -> Option<f64> {
         let now = Instant::now();
-        match self.looked {
-            Some((before, _)) if now - before < LOOK_EVERY => {}
+        match self.last_sample {
+            Some((before, _)) if now - before < SAMPLE_INTERVAL => {}
             _ => {
                 let total = idle_time();
-                if let (Some((then, before)), Some(total)) = (self.looked, total) {
+                if let (Some((then, before)), Some(total)) = (self.last_sample, total) {
                     let passed = (now - then).as_secs_f64();
                     self.idle = Some(total.saturating_sub(before).as_secs_f64() / passed);
                 }
-                self.looked = total.map(|total| (now, total));
+                self.last_sample = total.map(|total| (now, total));
             }
         }
-        self.idle.or(self.looked.map(|_| 0.0))
+        self.idle.or(self.last_sample.map(|_| 0.0))
     }
 }
 
-/// The time that this thread has used of processors.
-fn computed() -> Duration {
+/// Returns this thread's CPU time.
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
 }
 
-/// Of all processors since the machine started, as Linux says; `None` elsewhere.
+/// Returns the total idle time of all CPUs since boot. Returns `None` on systems other than Linux.
 fn idle_time() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/uptime").ok()?;
     let seconds = text.split_whitespace().nth(1)?.parse().ok()?;
@@ -193,36 +194,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_hurries_does_not_rest() {
+    fn an_urgent_write_is_not_throttled() {
         let pace = Pace::new(1_000);
-        let mut walk = pace.begin();
+        let mut throttle = pace.begin();
         pace.clone().hurry(true);
-        walk.rest(1 << 40);
-        assert!(walk.from.0.elapsed() < Duration::from_secs(60));
+        throttle.rest(1 << 40);
+        assert!(throttle.from.0.elapsed() < Duration::from_secs(60));
         pace.hurry(false);
-        walk.rest(100);
-        assert!(walk.from.0.elapsed() >= Duration::from_millis(98));
+        throttle.rest(100);
+        assert!(throttle.from.0.elapsed() >= Duration::from_millis(98));
     }
 
     #[test]
-    fn a_disk_that_nobody_else_writes_to_is_used_more() {
+    fn a_quiet_disk_gets_a_higher_rate() {
         let pace = Pace::new(1_000).beside(LastWrite::default());
-        let (mut walk, began) = (pace.begin(), Instant::now());
-        // What was written before does not count.
-        walk.rest(1 << 40);
-        walk.rest((1 << 40) + 800);
+        let (mut throttle, began) = (pace.begin(), Instant::now());
+        // Bytes written before the disk became quiet do not count.
+        throttle.rest(1 << 40);
+        throttle.rest((1 << 40) + 800);
         assert!(began.elapsed() >= Duration::from_millis(98));
-        assert!(walk.is_quiet);
+        assert!(throttle.is_quiet);
         assert!(is_quiet(0, 1) && is_quiet(5_000, 6_000));
         assert!(!is_quiet(5_000, 5_999));
     }
 
     #[test]
-    fn work_takes_what_processors_have_left_and_a_little_of_busy_ones() {
+    fn cpu_use_is_limited_to_idle_time_or_a_small_share() {
         let ms = Duration::from_millis;
-        assert_eq!(rest_after(ms(6), Some(0.0)), ms(94));
-        assert_eq!(rest_after(ms(6), Some(1.0)), ms(6));
-        assert_eq!(rest_after(ms(6), Some(2.0)), ms(0));
-        assert_eq!(rest_after(ms(6), None), ms(0));
+        assert_eq!(sleep_after(ms(6), Some(0.0)), ms(94));
+        assert_eq!(sleep_after(ms(6), Some(1.0)), ms(6));
+        assert_eq!(sleep_after(ms(6), Some(2.0)), ms(0));
+        assert_eq!(sleep_after(ms(6), None), ms(0));
     }
 }

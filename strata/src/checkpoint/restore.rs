@@ -1,8 +1,8 @@
-//! A state out of a chain of files: in parallel, newest first.
+//! Loads a state from a chain of files, in parallel and newest file first.
 //!
-//! The newest file is read whole; of the older ones only the blocks that it does not hide. Threads share the blocks
-//! of a file. The sum over all entries must be the root that the newest file names, so a chain that lacks a page, or
-//! holds one that belongs elsewhere, is found here and never served.
+//! The newest file is read completely. From older files, only the blocks that newer ones do not hide are read. Threads
+//! share the blocks of a file. The checksum of all entries must match the root in the newest file, so a chain with a
+//! missing or foreign page is detected here and never served.
 
 use super::file::Reader;
 use super::lazy::Rest;
@@ -14,26 +14,26 @@ use crate::pages::{Page, Pages};
 use crate::parallel::in_parallel;
 use std::time::{Duration, Instant};
 
-/// A block of which so much is hidden is not kept in memory for the rest.
-const LEAST_USED: usize = 2;
+/// A block's buffer is kept only if at least one in this many of its pages is visible.
+const MAX_PAGES_PER_VISIBLE_PAGE: usize = 2;
 
-/// A state that came back, and how.
+/// A loaded state and statistics about loading it.
 #[derive(Default)]
 pub struct Loaded {
     pub machine: Machine,
-    /// What of it is still to be loaded.
+    /// The loader for the parts that are not loaded yet.
     pub rest: Option<Rest>,
-    /// Why there is none, though there should be one.
+    /// Set if the checkpoint is corrupt, in which case `machine` is empty.
     pub broken: Option<String>,
     pub full: Duration,
     pub deltas: Duration,
     pub bytes_read: u64,
     pub blocks_read: u64,
-    /// Blocks that newer files hid.
+    /// Blocks that were skipped because newer files hide them.
     pub blocks_skipped: u64,
 }
 
-/// Loads the state at the end of `chain` (oldest first); an empty one from an empty chain.
+/// Loads the state at the end of `chain` (oldest first). An empty chain gives an empty state.
 pub fn load(
     disk: &dyn Disk,
     lineage: Lineage,
@@ -62,14 +62,14 @@ pub fn load(
     Ok(loaded)
 }
 
-/// Whether what a chain gave is the state that its newest file names.
+/// Checks that the checksum of a loaded chain matches the one in its newest file.
 pub(super) fn has_root(tip: &FileRef, found: Root) -> Result<(), String> {
     let named = tip.root;
     let what = || format!("the chain gives a state of root {found}, not {named}");
     (found == named).then_some(()).ok_or_else(what)
 }
 
-/// Whether a file is based on the one before it in the chain.
+/// Checks that a file is based on its predecessor in the chain.
 pub(super) fn follows(chain: &[FileRef], at: usize) -> Result<(), CheckpointError> {
     let file = &chain[at];
     let before = at
@@ -82,7 +82,7 @@ pub(super) fn follows(chain: &[FileRef], at: usize) -> Result<(), CheckpointErro
     Ok(())
 }
 
-/// Opens a file that must be what the manifest says of it.
+/// Opens a file and checks that its header matches the manifest.
 pub(super) fn open_named(
     disk: &dyn Disk,
     lineage: Lineage,
@@ -91,7 +91,7 @@ pub(super) fn open_named(
     let reader = Reader::open(disk, &file.name)?;
     let header = &reader.header;
     if (header.base, &header.target, header.root) != (file.base, &file.meta, file.root) {
-        let what = "the manifest names another content";
+        let what = "its header does not match the manifest";
         return Err(corrupt(&file.name, 0, what));
     }
     if header.lineage != lineage {
@@ -123,14 +123,14 @@ fn read_file(
     Ok(parts.into_iter().flatten().collect())
 }
 
-/// Drops pages that are hidden. If most are, the others are copied, so that the block's buffer can go.
+/// Drops the hidden pages. If most are hidden, copies the rest so that the block's buffer can be freed.
 fn visible(mut pages: Vec<Page>, resolved: &[Page]) -> Vec<Page> {
     if resolved.is_empty() {
         return pages;
     }
     let count = pages.len();
     pages.retain(|page| !covers(resolved, &page.low, page.high.as_deref()));
-    if pages.len() * LEAST_USED >= count {
+    if pages.len() * MAX_PAGES_PER_VISIBLE_PAGE >= count {
         return pages;
     }
     pages.iter().map(Page::detached).collect()

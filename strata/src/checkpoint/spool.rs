@@ -1,4 +1,5 @@
-//! An image that is larger than memory: its pieces wait in a file, and become a state whose parts are read from there.
+//! Receives a snapshot that may not fit in memory. Its chunks are spooled to a file, which then backs a lazily loaded
+//! state.
 
 use super::file::decode_pages;
 use super::staging::{Held, Layer, Run, corrupt};
@@ -12,12 +13,12 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::{Arc, OnceLock};
 
-/// Removed with other checkpoint files that nothing refers to.
+/// The spool file. It is removed along with other unreferenced checkpoint files.
 const FILE: &str = "received.ckp";
-/// Of the state that the image is laid over, so much is read at once.
+/// Bytes of the underlying state that are read at a time.
 const PART_BYTES: usize = 256 << 10;
 
-/// The file for the pieces.
+/// The file that holds the received chunks.
 pub struct Spool {
     name: String,
     file: Box<dyn DiskFile>,
@@ -31,29 +32,29 @@ impl Spool {
         Ok(Self { name, file, len: 0 })
     }
 
-    pub fn put(&mut self, piece: &[u8]) -> Result<Held, CheckpointError> {
-        let (at, len) = (self.len, piece.len());
-        let put = self.file.write_at(at, piece);
+    pub fn put(&mut self, chunk: &[u8]) -> Result<Held, CheckpointError> {
+        let (at, len) = (self.len, chunk.len());
+        let put = self.file.write_at(at, chunk);
         put.map_err(io_error(&self.name))?;
         self.len += len as u64;
-        Ok(Held::There { at, len })
+        Ok(Held::Spooled { at, len })
     }
 
     fn read(&self, held: &Held) -> Result<Vec<Page>, CheckpointError> {
         let (at, len) = match held {
-            Held::Here(pages) => return Ok(pages.clone()),
-            Held::There { at, len } => (*at, *len),
+            Held::InMemory(pages) => return Ok(pages.clone()),
+            Held::Spooled { at, len } => (*at, *len),
         };
-        let mut piece = vec![0; len];
-        let read = self.file.read_at(at, &mut piece);
+        let mut chunk = vec![0; len];
+        let read = self.file.read_at(at, &mut chunk);
         read.map_err(io_error(&self.name))?;
-        decode_pages(Arc::new(piece), 0).map_err(corrupt)
+        decode_pages(Arc::new(chunk), 0).map_err(corrupt)
     }
 }
 
-/// The image over what this server has.
+/// The received snapshot overlaid on this server's state.
 pub struct Merged {
-    /// The newest first.
+    /// The layers of the snapshot, newest first.
     layers: Vec<Layer>,
     spool: Spool,
     live: Option<Pages>,
@@ -61,7 +62,7 @@ pub struct Merged {
 }
 
 impl Merged {
-    /// `layers`: the newest first.
+    /// Creates the view. `layers` must be ordered newest first.
     pub fn new(layers: Vec<Layer>, spool: Spool, live: Option<Pages>) -> Self {
         Self {
             layers,
@@ -71,7 +72,7 @@ impl Merged {
         }
     }
 
-    /// The state, of which hardly anything is in memory. All of it is read once, for its size and its sum.
+    /// Returns the state with almost none of it in memory. Reads it all once to compute its size and checksum.
     pub fn pages(self, target: Index) -> Result<Pages, CheckpointError> {
         let lows = self.cuts();
         let ends = lows.iter().skip(1).map(Some).chain([None]);
@@ -90,7 +91,7 @@ impl Merged {
         Ok(pages)
     }
 
-    /// Where parts begin: none of them is large, or reaches over the end of a piece.
+    /// Returns the first key of each part, chosen so that no part is large or crosses a chunk boundary.
     fn cuts(&self) -> BTreeSet<Key> {
         let mut cuts = BTreeSet::from([Key::from([])]);
         for run in self.layers.iter().flat_map(|layer| &layer.runs) {
@@ -139,18 +140,19 @@ impl Merged {
             );
             found = overlay(found, under);
         }
-        match covers(&found, low, end) {
-            true => Ok(found),
-            false => Err(corrupt(format!(
-                "nothing says what there is from {} on",
+        if covers(&found, low, end) {
+            Ok(found)
+        } else {
+            Err(corrupt(format!(
+                "no pages cover the range that starts at {}",
                 String::from_utf8_lossy(low)
-            ))),
+            )))
         }
     }
 }
 
 impl Layer {
-    /// What it has of a range.
+    /// Reads this layer's pages within a key range.
     fn within(
         &self,
         spool: &Spool,
@@ -195,6 +197,6 @@ impl PageSource for Merged {
 
 impl fmt::Debug for Merged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "an image in {}", self.spool.name)
+        write!(f, "a snapshot in {}", self.spool.name)
     }
 }

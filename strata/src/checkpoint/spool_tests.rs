@@ -1,4 +1,4 @@
-//! Images that come in pieces, into memory and into a file.
+//! Tests of snapshots that are staged chunk by chunk, in memory and in a spool file.
 
 use super::tests::{machine, meta, open, put, write};
 use super::*;
@@ -6,7 +6,7 @@ use crate::disk::SimDisk;
 use crate::raft::ImagePiece;
 use crate::transfer;
 
-/// Stages what a follower lacks of this state, until so many pieces have come; returns where that ends.
+/// Stages a limited number of the chunks that a follower needs. Returns the key at which they end.
 fn send(
     checkpoints: &mut Checkpoints,
     state: &Capture,
@@ -16,19 +16,19 @@ fn send(
 ) -> Option<Vec<u8>> {
     let mut reached = None;
     for read in transfer::tests::pieces(state, base, have, 2_000, pieces) {
-        let piece = ImagePiece {
+        let chunk = ImagePiece {
             meta: meta(state.applied),
             base,
             reached: read.reached,
             data: read.data,
         };
-        reached = checkpoints.stage(piece).unwrap();
+        reached = checkpoints.stage(chunk).unwrap();
     }
     reached
 }
 
 #[test]
-fn an_image_that_broke_and_went_on_becomes_the_leaders_state_within_the_limit_for_memory() {
+fn a_resumed_snapshot_gives_the_leaders_state_within_the_memory_limit() {
     for (base, memory) in [(0, None), (0, Some(0)), (400, None), (400, Some(0))] {
         let disk = SimDisk::new();
         let mut checkpoints = open(&disk);
@@ -40,7 +40,8 @@ fn an_image_that_broke_and_went_on_becomes_the_leaders_state_within_the_limit_fo
         write(&mut checkpoints, &mut follower).unwrap();
         put(&mut follower, 401);
         let early = machine(430).capture();
-        let reached = send(&mut checkpoints, &early, base, &[], 3).expect("it broke");
+        let reached =
+            send(&mut checkpoints, &early, base, &[], 3).expect("the transfer was interrupted");
         let mut leader = machine(450);
         let last = leader.capture();
         let have = [(reached, 430)];

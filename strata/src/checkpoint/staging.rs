@@ -1,8 +1,8 @@
-//! An image on its way from a leader to this server's state.
+//! Collects the chunks of a leader's snapshot until it can be installed.
 //!
-//! Pieces come in the order of their keys. When another leader goes on, or the same one with a later state, what
-//! came before stays: pages of the later image are laid over those of the earlier one. So a break costs what had not
-//! arrived, and nothing else. Where memory is limited, pieces wait in a file: see [`super::spool`].
+//! Chunks arrive in key order. If the transfer is resumed by another leader or from a later state, the earlier chunks
+//! are kept and the later pages are overlaid on them, so an interruption loses nothing that had arrived. If memory is
+//! limited, chunks are kept in a file; see [`super::spool`].
 
 use super::file::decode_pages;
 use super::last_read::LastRead;
@@ -14,25 +14,25 @@ use crate::raft::ImagePiece;
 use crate::types::Index;
 use std::sync::Arc;
 
-/// What it is called in errors.
-pub const NAME: &str = "image from the leader";
+/// The name of the staged snapshot in error messages.
+pub const NAME: &str = "snapshot from the leader";
 
 pub struct Staging {
     pub base: Index,
-    /// The newest last.
+    /// The layers, newest last.
     layers: Vec<Layer>,
-    /// `None`: pieces stay in memory.
+    /// The spool file, or `None` if chunks stay in memory.
     spool: Option<Spool>,
 }
 
-/// Pieces of the state at one index, in the order of their keys.
+/// The chunks of the state at one index, in key order.
 pub struct Layer {
     target: Index,
     pub runs: Vec<Run>,
     pub last: LastRead,
 }
 
-/// The pages of a piece, and what they span.
+/// A chunk's pages and their key range.
 pub struct Run {
     pub low: Key,
     pub high: Option<Key>,
@@ -40,9 +40,9 @@ pub struct Run {
 }
 
 pub enum Held {
-    Here(Vec<Page>),
-    /// In the spool, from this byte on.
-    There {
+    InMemory(Vec<Page>),
+    /// The chunk is in the spool file at this offset.
+    Spooled {
         at: u64,
         len: usize,
     },
@@ -57,22 +57,22 @@ impl Staging {
         }
     }
 
-    pub fn add(&mut self, piece: ImagePiece) -> Result<Option<Vec<u8>>, CheckpointError> {
-        let target = piece.meta.index;
-        let data = Arc::new(piece.data);
+    pub fn add(&mut self, chunk: ImagePiece) -> Result<Option<Vec<u8>>, CheckpointError> {
+        let target = chunk.meta.index;
+        let data = Arc::new(chunk.data);
         let pages = decode_pages(data.clone(), 0).map_err(corrupt)?;
         let (Some(first), Some(last)) = (pages.first(), pages.last()) else {
-            return Ok(piece.reached);
+            return Ok(chunk.reached);
         };
         let (low, high) = (first.low.clone(), last.high.clone());
-        // A page that straddles the place where a transfer broke comes again, perhaps cut otherwise.
-        let goes_on = |layer: &Layer| {
+        // A page that straddles the point of an interruption is sent again, possibly with different boundaries.
+        let extends = |layer: &Layer| {
             let end = layer.runs.last().and_then(|last| last.high.as_ref());
             layer.target == target && end.is_some_and(|end| *end <= low)
         };
-        let continues = self.layers.last().is_some_and(goes_on);
+        let continues = self.layers.last().is_some_and(extends);
         let held = match &mut self.spool {
-            None => Held::Here(pages),
+            None => Held::InMemory(pages),
             Some(spool) => spool.put(&data)?,
         };
         let run = Run { low, high, held };
@@ -84,10 +84,10 @@ impl Staging {
                 last: LastRead::default(),
             }),
         }
-        Ok(piece.reached)
+        Ok(chunk.reached)
     }
 
-    /// Lays the image over `live` and verifies it.
+    /// Overlays the snapshot on `live` and verifies the result.
     pub fn finish(
         self,
         target: Index,
@@ -101,8 +101,8 @@ impl Staging {
             None => {
                 let layers = layers.map(|layer| {
                     let pages = layer.runs.into_iter().flat_map(|run| match run.held {
-                        Held::Here(pages) => pages,
-                        Held::There { .. } => unreachable!("there is no spool"),
+                        Held::InMemory(pages) => pages,
+                        Held::Spooled { .. } => unreachable!("there is no spool"),
                     });
                     pages.collect()
                 });

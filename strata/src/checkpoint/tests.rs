@@ -53,7 +53,7 @@ pub fn open(disk: &SimDisk) -> Checkpoints {
     try_open(disk).unwrap()
 }
 
-/// A checkpoint of the machine as it is, based on what the levels say.
+/// Writes a checkpoint of the current state, using the levels strategy.
 pub fn write(checkpoints: &mut Checkpoints, machine: &mut Machine) -> Result<()> {
     let counters = *machine.counters();
     let plan = chain::plan(
@@ -68,7 +68,7 @@ pub fn write(checkpoints: &mut Checkpoints, machine: &mut Machine) -> Result<()>
     Ok(())
 }
 
-/// A state of many pages, then many small changes, each in a checkpoint of its own.
+/// Writes a checkpoint of a state with many pages, then one after each of several small changes.
 pub fn history(disk: &SimDisk, committed: &mut Index) -> Result<()> {
     let mut checkpoints = try_open(disk)?;
     checkpoints.prove(true);
@@ -110,7 +110,7 @@ fn a_crash_at_any_step_leaves_the_chain_before_or_after() {
             let disk = SimDisk::new();
             disk.crash_at(Some(step));
             let mut committed = 0;
-            // The error is the crash that was asked for.
+            // The only error is the injected crash.
             let _ = history(&disk, &mut committed);
             disk.crash(&mut CrashRng::seed_from_u64(seed));
             let found = open(&disk).load(1).unwrap().machine;
@@ -137,13 +137,13 @@ fn a_crash_at_any_step_of_an_install_leaves_the_state_before_or_after() {
         for page in capture.pages.changed_since(400, false) {
             file::put_page(&mut data, &page);
         }
-        let piece = ImagePiece {
+        let chunk = ImagePiece {
             meta: meta(450),
             base: 400,
             reached: None,
             data,
         };
-        checkpoints.stage(piece)?;
+        checkpoints.stage(chunk)?;
         let root = Root(capture.pages.sum());
         let got = checkpoints.install(&meta(450), root, Some(follower.capture()), 0)?;
         *installed = true;
@@ -174,7 +174,7 @@ fn a_crash_at_any_step_of_an_install_leaves_the_state_before_or_after() {
 }
 
 #[test]
-fn an_image_that_does_not_give_the_leaders_state_is_refused() {
+fn a_snapshot_that_does_not_match_the_leaders_state_is_rejected() {
     let disk = SimDisk::new();
     let mut checkpoints = open(&disk);
     let mut follower = machine(400);
@@ -186,13 +186,13 @@ fn an_image_that_does_not_give_the_leaders_state_is_refused() {
     for page in &pages {
         file::put_page(&mut data, page);
     }
-    let piece = ImagePiece {
+    let chunk = ImagePiece {
         meta: meta(450),
         base: 400,
         reached: None,
         data,
     };
-    checkpoints.stage(piece).unwrap();
+    checkpoints.stage(chunk).unwrap();
     let root = Root(capture.pages.sum());
     let error = checkpoints
         .install(&meta(450), root, Some(follower.capture()), 0)
@@ -245,7 +245,7 @@ fn any_flipped_bit_of_any_file_is_refused_by_name() {
     let (mut refused, mut hidden) = (0, 0);
     for file in files {
         let len = disk.open(&file).unwrap().length().unwrap();
-        // Every byte of short files and of both ends of long ones, some of the middle.
+        // Test every byte of short files, and both ends and a sample of the middle of long ones.
         for offset in (0..len).filter(|at| *at < 600 || at + 300 > len || at.is_multiple_of(211)) {
             let copy = disk.fork();
             assert!(copy.corrupt(&file, offset));
@@ -271,7 +271,7 @@ fn any_flipped_bit_of_any_file_is_refused_by_name() {
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_an_hour_of_writes_keeps_chain_and_write_amplification_within_their_bounds() {
-    // Each on a core of its own: none of them waits for anything.
+    // The runs are CPU-bound and independent, so run them in parallel.
     std::thread::scope(|scope| {
         for every in [100, 1_000, 10_000, WRITES + 1] {
             scope.spawn(move || an_hour_of_writes(every));
@@ -331,7 +331,7 @@ fn command(op: KvOp) -> Command {
 }
 
 #[test]
-fn a_file_of_the_version_before_is_read_and_a_later_one_is_refused_by_name() {
+fn an_older_file_version_is_read_and_a_newer_one_is_rejected() {
     let disk = SimDisk::new();
     let mut checkpoints = open(&disk);
     write(&mut checkpoints, &mut machine(50)).unwrap();
@@ -356,7 +356,7 @@ fn a_file_of_the_version_before_is_read_and_a_later_one_is_refused_by_name() {
 }
 
 #[test]
-fn every_start_of_several_shards_has_a_number_of_its_own_which_one_manifest_keeps() {
+fn all_shards_share_a_boot_number_that_one_manifest_stores() {
     let disk = SimDisk::new();
     let part = |shard| {
         let whole: Arc<dyn Disk> = Arc::new(disk.clone());
@@ -372,7 +372,7 @@ fn every_start_of_several_shards_has_a_number_of_its_own_which_one_manifest_keep
     assert_eq!(start(), [6; 3]);
     assert_eq!([kept(0), kept(1)], [6, 5]);
 
-    // As a program of before leaves it, which notes each by itself.
+    // Earlier versions store the boot counter in each shard separately.
     let mut third = Manifest::read(part(2).as_ref()).unwrap();
     third.boot = 9;
     third.write(part(2).as_ref()).unwrap();

@@ -1,7 +1,7 @@
-//! `strata archive`: what an archive holds, whether it is sound, and its named restore points.
+//! `strata archive`: lists and verifies an archive, and manages its named restore points.
 
-use super::offline::{When, tell, which};
-use super::{Failure, NOT_REACHED};
+use super::offline::{When, print_findings, which};
+use super::{Failure, INCOMPLETE};
 use crate::archive::catalog::{Catalog, NONE};
 use crate::archive::named::{self, NamedPoint};
 use crate::archive::restore::{Stock, Wanted, Which, newest_snapshot, stocks};
@@ -12,19 +12,19 @@ use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Debug, Subcommand)]
 pub enum Archive {
-    /// Show clusters, restore points, how far the log goes, and gaps
+    /// List the clusters, restore points, log ranges and gaps
     Ls(Place),
-    /// Read every byte; exit 1 and the object if something is broken or missing, 2 if not all was reached
+    /// Verify every byte; exit with 1 if an object is corrupt or missing, or with 2 if some could not be fetched
     Verify(Place),
-    /// Keep a state under a name until it is released; `strata restore --point NAME` brings it back
+    /// Keep a state under a name until it is released; restore it with `strata restore --point NAME`
     Keep {
         #[command(flatten)]
         place: Place,
-        /// Letters, digits, `-`, `_` and `.`
+        /// Name of the restore point: letters, digits, `-`, `_` and `.`
         name: String,
         #[command(flatten)]
         when: When,
-        /// Of an archive of several clusters: the name of one, or `newest`
+        /// Cluster to use if the archive holds several: its ID, or `newest`
         #[arg(long, value_parser = which)]
         cluster: Option<Which>,
     },
@@ -32,22 +32,22 @@ pub enum Archive {
     Release {
         #[command(flatten)]
         place: Place,
-        /// As `strata archive ls` shows it
+        /// Name of the restore point, as shown by `strata archive ls`
         name: String,
     },
 }
 
 #[derive(Debug, Args)]
 pub struct Place {
-    /// As `strata serve --archive` names it
+    /// The archive, as given to `strata serve --archive`
     url: String,
 }
 
-pub(super) fn run(order: &Archive) -> Result<(), Failure> {
+pub(super) fn run(args: &Archive) -> Result<(), Failure> {
     let (Archive::Ls(place)
     | Archive::Verify(place)
     | Archive::Keep { place, .. }
-    | Archive::Release { place, .. }) = order;
+    | Archive::Release { place, .. }) = args;
     let url = &place.url;
     let about = |error: ArchiveError| match error {
         ArchiveError::Incomplete { what, left } => format!(
@@ -58,7 +58,7 @@ pub(super) fn run(order: &Archive) -> Result<(), Failure> {
     };
     let objects = place::open(url, false).map_err(|error| error.to_string())?;
     let objects = objects.as_ref();
-    match order {
+    match args {
         Archive::Ls(_) => {
             let catalog = Catalog::read(objects).map_err(about)?;
             print!("{}", list(objects, &catalog).map_err(about)?);
@@ -96,7 +96,7 @@ pub(super) fn run(order: &Archive) -> Result<(), Failure> {
 fn verify(objects: &dyn Objects, url: &str) -> Result<(), Failure> {
     let failure = |error: ArchiveError| match error {
         ArchiveError::Failed { .. } => Failure {
-            code: NOT_REACHED,
+            code: INCOMPLETE,
             ..format!("{url}: not reached: {error}").into()
         },
         error => format!("{url}: {error}").into(),
@@ -105,11 +105,11 @@ fn verify(objects: &dyn Objects, url: &str) -> Result<(), Failure> {
         findings,
         mut not_reached,
     } = Verified::of(objects).map_err(failure)?;
-    let sound = tell(&findings);
+    let verified = print_findings(&findings);
     for (what, error) in &not_reached {
         println!("{:<22}  {what}: {error}", "NOT REACHED");
     }
-    sound.map_err(|error| format!("{url}: {error}"))?;
+    verified.map_err(|error| format!("{url}: {error}"))?;
     not_reached
         .pop()
         .map_or(Ok(()), |(_, error)| Err(failure(error)))
@@ -143,7 +143,7 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
             }
             stocks => stocks?,
         };
-        // Only then does the older log matter here.
+        // The merged part of the log is only needed in these cases.
         let is_behind = stocks.len() > 1 && newest_snapshot(&stocks, u64::MAX).is_none();
         for stock in stocks
             .iter_mut()
@@ -159,7 +159,10 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
                     stocks.len(),
                     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(number))
                 ),
-                None => format!(" {} shards, no snapshot of all yet\n", stocks.len()),
+                None => format!(
+                    " {} shards, no complete global snapshot yet\n",
+                    stocks.len()
+                ),
             };
         }
         for (number, stock) in stocks.iter().enumerate() {

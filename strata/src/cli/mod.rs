@@ -1,4 +1,4 @@
-//! The commands of strata that concern the store: to run it, and to look into what it left behind.
+//! The subcommands that run a server and inspect or restore its data.
 
 mod archive;
 mod offline;
@@ -7,28 +7,28 @@ mod serve;
 use crate::server;
 use clap::Subcommand;
 
-/// Bad usage, as in `shakedown`.
+/// Exit code for invalid usage, the same as in `shakedown`.
 pub const USAGE: u8 = 254;
 const FAILED: u8 = 1;
-/// Of `archive verify`: nothing is known to be broken, and not all was read.
-const NOT_REACHED: u8 = 2;
+/// Exit code of `archive verify` if it found no corruption but could not read everything.
+const INCOMPLETE: u8 = 2;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run one server of a cluster
     Serve(Box<serve::Serve>),
-    /// Show what the data folder of a stopped server holds
-    Inspect(offline::DataFolder),
-    /// Read every byte of the data folder of a stopped server; exit 1 and the place if something is broken
-    Verify(offline::DataFolder),
-    /// Make a data folder with the state of a past index or time, from another folder or from an archive
+    /// Show the contents of a stopped server's data directory
+    Inspect(offline::DataDirectory),
+    /// Verify every byte of a stopped server's data directory; report any corruption and exit with 1
+    Verify(offline::DataDirectory),
+    /// Create a data directory with the state at a past index or time, from another directory or an archive
     Restore(offline::Restore),
-    /// Look into an archive, and keep restore points under a name
+    /// Inspect an archive and manage its named restore points
     #[command(subcommand)]
     Archive(archive::Archive),
 }
 
-/// Why a command did not do what it should, and the program's exit code then.
+/// A command's error message and exit code.
 #[derive(Debug)]
 pub struct Failure {
     pub code: u8,
@@ -36,7 +36,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The command was given something that it can't do.
+    /// Creates a usage error.
     pub fn usage(command: &str, why: &str) -> Self {
         Self {
             code: USAGE,
@@ -59,7 +59,7 @@ impl Command {
         match self {
             Command::Serve(serve) => {
                 if let Some(bug) = serve.bug {
-                    // The flag is refused where this could fail.
+                    // Builds in which this could fail reject the flag.
                     bug.plant();
                     tracing::warn!("this server carries a planted bug: {}", bug.name);
                 }
@@ -68,16 +68,16 @@ impl Command {
                     .map_err(|error| Failure::usage("serve", &error))?;
                 server::run(config).map_err(|error| error.to_string())?;
             }
-            Command::Inspect(folder) => offline::inspect(&folder)?,
-            Command::Verify(folder) => offline::verify(&folder)?,
-            Command::Restore(order) => offline::restore(&order)?,
-            Command::Archive(order) => archive::run(&order)?,
+            Command::Inspect(directory) => offline::inspect(&directory)?,
+            Command::Verify(directory) => offline::verify(&directory)?,
+            Command::Restore(args) => offline::restore(&args)?,
+            Command::Archive(args) => archive::run(&args)?,
         }
         Ok(())
     }
 }
 
-/// Threads for loading; 0: one per core, at most 4.
+/// Returns the number of loader threads. 0 means one per core, up to 4.
 fn threads(wanted: usize) -> usize {
     match wanted {
         0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().min(4)),

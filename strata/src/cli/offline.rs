@@ -1,4 +1,4 @@
-//! `strata inspect`, `verify` and `restore`: the data folders of stopped servers.
+//! `strata inspect`, `verify` and `restore`, which work on the data directories of stopped servers.
 
 use super::threads;
 use crate::archive::named::NamedPoint;
@@ -12,48 +12,48 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-const JOIN: &str = "To become one of its servers, start on an empty folder with --join";
+const JOIN: &str = "To join it, start a server on an empty directory with --join";
 
 #[derive(Debug, Args)]
-pub struct DataFolder {
-    /// The folder
+pub struct DataDirectory {
+    /// The data directory
     #[arg(long)]
     data: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// The folder of a stopped server; it is not changed
+    /// Data directory of a stopped server to restore from; it is not modified
     #[arg(long, required_unless_present = "from")]
     data: Option<PathBuf>,
-    /// An archive, as `strata serve --archive` names it, when there is no server's folder any more
+    /// Archive to restore from, as given to `strata serve --archive`
     #[arg(long, value_name = "URL", conflicts_with = "data")]
     from: Option<String>,
     #[command(flatten)]
     when: When,
-    /// A restore point that `strata archive keep` has named
+    /// A restore point named by `strata archive keep`
     #[arg(long, value_name = "NAME", conflicts_with_all = ["data", "to", "at", "cluster"])]
     point: Option<String>,
-    /// Where a part of the archive is missing, say so and restore the newest state before it
+    /// If part of the archive is missing, report it and restore the newest state before the gap
     #[arg(long, conflicts_with = "data")]
     accept_loss: bool,
-    /// Of an archive of several clusters: the name of one, or `newest`, the one that was archived last
+    /// Cluster to restore if the archive holds several: its ID, or `newest` for the one archived last
     #[arg(long, value_parser = which, requires = "from")]
     cluster: Option<Which>,
-    /// The numbers of the servers that shall make up the restored cluster; absent: those that did
+    /// Server IDs of the restored cluster (default: the original members)
     #[arg(long, value_name = "1,2,...", value_delimiter = ',', requires = "from")]
     servers: Vec<u64>,
-    /// The new folder; must not hold data
+    /// Directory to restore into; must not contain data
     #[arg(long)]
     out: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub struct When {
-    /// An index, `latest`, or a time in milliseconds since 1970 as `@1700000000000`
+    /// An index, `latest`, or a Unix time in milliseconds such as `@1700000000000`
     #[arg(long, value_parser = point, default_value = "latest")]
     to: Point,
-    /// A time in UTC, as `2026-12-31T03:00:00Z`
+    /// A time in UTC, such as `2026-12-31T03:00:00Z`
     #[arg(long, value_parser = time, conflicts_with = "to")]
     at: Option<(Point, String)>,
 }
@@ -71,7 +71,7 @@ impl When {
 }
 
 fn time(text: &str) -> Result<(Point, String), String> {
-    let expected = |_| format!("{text:?}: expected a time in UTC, as 2026-12-31T03:00:00Z");
+    let expected = |_| format!("{text:?}: expected a time in UTC, such as 2026-12-31T03:00:00Z");
     let time = humantime::parse_rfc3339_weak(text).map_err(expected)?;
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     Ok((Point::Time(since.as_millis() as u64), text.to_owned()))
@@ -82,7 +82,7 @@ pub(super) fn which(text: &str) -> Result<Which, String> {
         "newest" => Ok(Which::Newest),
         name => u64::from_str_radix(name, 16)
             .map(|name| Which::Named(ClusterId(name)))
-            .map_err(|_| format!("{text:?}: expected the name of a cluster, or newest")),
+            .map_err(|_| format!("{text:?}: expected a cluster ID, or newest")),
     }
 }
 
@@ -95,27 +95,27 @@ fn point(text: &str) -> Result<Point, String> {
     }
 }
 
-impl DataFolder {
+impl DataDirectory {
     fn about(&self, error: impl std::fmt::Display) -> String {
         format!("{}: {error}", self.data.display())
     }
 }
 
-pub(super) fn inspect(folder: &DataFolder) -> Result<(), String> {
-    let contents = || offline::inspect(&offline::open(&folder.data)?);
-    let contents = contents().map_err(|error| folder.about(error))?;
+pub(super) fn inspect(directory: &DataDirectory) -> Result<(), String> {
+    let contents = || offline::inspect(&offline::open(&directory.data)?);
+    let contents = contents().map_err(|error| directory.about(error))?;
     print!("{}", contents.describe());
     Ok(())
 }
 
-pub(super) fn verify(folder: &DataFolder) -> Result<(), String> {
-    let findings = || offline::verify(&offline::open(&folder.data)?, threads(0));
-    let findings = findings().map_err(|error| folder.about(error))?;
-    tell(&findings).map_err(|error| folder.about(error))
+pub(super) fn verify(directory: &DataDirectory) -> Result<(), String> {
+    let findings = || offline::verify(&offline::open(&directory.data)?, threads(0));
+    let findings = findings().map_err(|error| directory.about(error))?;
+    print_findings(&findings).map_err(|error| directory.about(error))
 }
 
-/// Prints findings; the first that is broken is an error.
-pub(super) fn tell(findings: &[Finding]) -> Result<(), String> {
+/// Prints the findings, and returns the first corruption as an error.
+pub(super) fn print_findings(findings: &[Finding]) -> Result<(), String> {
     for Finding { what, bytes, state } in findings {
         match state {
             Ok(state) => println!("ok      {bytes:>12} B  {what}: {state}"),
@@ -127,22 +127,22 @@ pub(super) fn tell(findings: &[Finding]) -> Result<(), String> {
         .try_for_each(|one| one.state.clone().map(drop))
 }
 
-pub(super) fn restore(order: &Restore) -> Result<(), String> {
-    let point = order.when.point();
-    let Some(data) = &order.data else {
-        return restore_archive(order, point);
+pub(super) fn restore(args: &Restore) -> Result<(), String> {
+    let point = args.when.point();
+    let Some(data) = &args.data else {
+        return restore_archive(args, point);
     };
-    let restored = offline::restore_folder(data, &order.out, point, threads(0))
+    let restored = offline::restore_folder(data, &args.out, point, threads(0))
         .map_err(|error| error.to_string())?;
-    tell_restored(&restored);
+    print_restored(&restored);
     for (shard, restored) in (1..).zip(&restored.other_shards) {
         print!("shard {shard}: ");
-        tell_restored(restored);
+        print_restored(restored);
     }
     Ok(())
 }
 
-fn tell_restored(restored: &Restored) {
+fn print_restored(restored: &Restored) {
     println!(
         "restored index {} of term {}: {} keys, root {}\nfrom the checkpoint of {} and {} entries of the log; \
          {} bytes, lineage {}",
@@ -159,14 +159,15 @@ fn tell_restored(restored: &Restored) {
 
 fn fetch(
     objects: &dyn Objects,
-    order: &Restore,
+    args: &Restore,
     wanted: Wanted,
 ) -> Result<RestoredCluster, ArchiveError> {
     let from = |objects: &dyn Objects, wanted: &Wanted| {
-        let restore = |wanted: &Wanted| restore_folder(objects, wanted, &order.out);
-        match order.accept_loss {
-            true => accepting_loss(wanted, |what| eprintln!("lost: {what}"), restore),
-            false => restore(wanted),
+        let restore = |wanted: &Wanted| restore_folder(objects, wanted, &args.out);
+        if args.accept_loss {
+            accepting_loss(wanted, |what| eprintln!("lost: {what}"), restore)
+        } else {
+            restore(wanted)
         }
     };
     let running = Running::find(objects)?;
@@ -175,11 +176,11 @@ fn fetch(
         .filter(|running| running.has_predecessor && wanted.cluster == Which::Newest)
     {
         return Err(ArchiveError::Refused(format!(
-            "{running}, and would refuse a folder that is restored from it. {JOIN}; for a copy of it, name it: --cluster {}",
+            "{running}, and would refuse a directory restored from it. {JOIN}; to make a copy of it, pass --cluster {}",
             running.cluster
         )));
     }
-    let restored = match &order.point {
+    let restored = match &args.point {
         None => from(objects, &wanted)?,
         Some(name) => {
             let point = NamedPoint::read(objects, name)?;
@@ -194,36 +195,36 @@ fn fetch(
     };
     if let Some(running) = running.filter(|running| running.lineage != restored.lineage) {
         eprintln!(
-            "note: {running}, and will refuse this folder, which is of another lineage. {JOIN}"
+            "note: {running}, and will refuse this directory, which has a different lineage. {JOIN}"
         );
     }
     Ok(restored)
 }
 
-fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
-    let voters: BTreeSet<ServerId> = order.servers.iter().copied().map(ServerId).collect();
+fn restore_archive(args: &Restore, point: Point) -> Result<(), String> {
+    let voters: BTreeSet<ServerId> = args.servers.iter().copied().map(ServerId).collect();
     if voters.contains(&ServerId(0)) {
         return Err("--servers 0: ids begin at 1".into());
     }
     let wanted = Wanted {
-        cluster: order.cluster.unwrap_or(Which::Only),
+        cluster: args.cluster.unwrap_or(Which::Only),
         point,
         voters: Some(voters).filter(|voters| !voters.is_empty()),
     };
-    let url = order.from.as_deref().unwrap_or_default();
+    let url = args.from.as_deref().unwrap_or_default();
     let began = Instant::now();
     let objects = archive::place::open(url, false).map_err(|error| error.to_string())?;
     let restored =
-        fetch(objects.as_ref(), order, wanted).map_err(|error| format!("{url}: {error}"))?;
+        fetch(objects.as_ref(), args, wanted).map_err(|error| format!("{url}: {error}"))?;
     for what in &restored.left_out {
         eprintln!("left out: {what}");
     }
-    let same = match (&order.point, restored.snapshot) {
+    let same = match (&args.point, restored.snapshot) {
         (Some(name), _) => format!("--point {name}"),
         (None, 0) => format!("--cluster {} --to {}", restored.cluster, restored.index),
         (None, snapshot) => format!("--cluster {} --to @{snapshot}", restored.cluster),
     };
-    let same = match &order.servers[..] {
+    let same = match &args.servers[..] {
         [] => same,
         ids => format!(
             "{same} --servers {}",
@@ -237,7 +238,7 @@ fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
         let time = UNIX_EPOCH + Duration::from_millis(restored.snapshot);
         println!(
             "restored the snapshot of {} of {} shards, of cluster {}\n{} bytes in {:.1} s\nit is for the servers {}: start each on a \
-             folder that was restored with {same} too, or on a copy",
+             directory that was restored with {same} too, or on a copy",
             humantime::format_rfc3339_millis(time),
             shards.clone().count(),
             restored.cluster,
@@ -249,7 +250,7 @@ fn restore_archive(order: &Restore, point: Point) -> Result<(), String> {
     }
     println!(
         "restored index {} of term {}, of cluster {}\nfrom the checkpoint of {} and {} entries of the log; {} bytes in {:.1} s, \
-         lineage {}\nit is for the servers {}: start each on a folder that was restored with {same} too, or on a copy",
+         lineage {}\nit is for the servers {}: start each on a directory that was restored with {same} too, or on a copy",
         restored.index,
         restored.term,
         restored.cluster,

@@ -1,4 +1,4 @@
-//! `strata serve`: the flags of a server and the settings that they come to.
+//! The flags of `strata serve` and their conversion to a server configuration.
 
 use super::threads;
 use crate::archive;
@@ -16,17 +16,17 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// For `--memory`: a few subtrees that come and go as one.
-const LEAST_MEMORY: u64 = 1 << 20;
-/// Of a checkpoint while others write, unless a rate is given.
+/// Minimum value of `--memory`: room for a few subtrees, which are loaded and evicted as units.
+const MIN_MEMORY: u64 = 1 << 20;
+/// Default checkpoint write rate while the log is being written, in bytes per second.
 const CHECKPOINT_RATE: u64 = 16 << 20;
 
 #[derive(Debug, Args)]
 pub struct Serve {
-    /// Number of this server, 1 and up; its name is n1, n2, ...
+    /// ID of this server, starting at 1; its name is n1, n2, ...
     #[arg(long)]
     id: u64,
-    /// Data folder; made if missing
+    /// Data directory; created if missing
     #[arg(long)]
     data: PathBuf,
     /// Address for clients (HTTP)
@@ -35,101 +35,108 @@ pub struct Serve {
     /// Address for the other servers
     #[arg(long, value_name = "ADDR:PORT")]
     peer_listen: SocketAddr,
-    /// Belong to no cluster, and wait to be added to one by `POST /admin/members`; without effect on one that was
+    /// Start outside any cluster and wait to be added by `POST /admin/members`; ignored once the server is a member
     #[arg(long)]
     join: bool,
-    /// All servers, as this one reaches them
+    /// Peer addresses of all servers, as seen from this one
     #[arg(long, value_name = "1=HOST:PORT,2=...", default_value = "")]
     peers: String,
-    /// Divide the keys into so many shards, each a Raft group of its own; the same on all servers, and for good
+    /// Number of shards, each a separate Raft group; must be the same on all servers and cannot be changed later
     #[arg(long, default_value_t = 1)]
     shards: usize,
-    /// Where shards begin: the first key of each but the first, in order. Default: letters and digits evenly
+    /// First key of each shard except the first, in order (default: split letters and digits evenly)
     #[arg(long, value_name = "KEY,KEY,...", value_delimiter = ',')]
     shard_bounds: Vec<String>,
-    /// How often a leader takes a snapshot over all shards, if anything was written: what an archive can go back to
+    /// Interval between global snapshots of all shards, taken if anything was written; an archive is restored to one of
+    /// them
     #[arg(long, value_parser = config::duration, default_value = "1s")]
     snapshot_every: Duration,
     /// When the log is synced: always, interval=DURATION, never
     #[arg(long, default_value = "always")]
     sync: config::SyncPolicy,
-    /// Checkpoint after so many entries; 0: not by entries
+    /// Take a checkpoint after this many entries; 0 disables this trigger
     #[arg(long, default_value_t = 10_000)]
     checkpoint_entries: u64,
-    /// Checkpoint after so many bytes of commands, for example 64MiB
+    /// Take a checkpoint after this many bytes of commands, for example 64MiB
     #[arg(long, value_parser = config::size)]
     checkpoint_bytes: Option<u64>,
-    /// Checkpoint after so much time, for example 30s
+    /// Take a checkpoint after this much time, for example 30s
     #[arg(long, value_parser = config::duration)]
     checkpoint_seconds: Option<Duration>,
-    /// What checkpoints are made of: increments on three levels, increments until the chain is full, or all of it
+    /// Checkpoint strategy: `levels` keeps increments on three levels, `incremental` adds increments until the chain is
+    /// full, `full` always writes the whole state
     #[arg(long, value_parser = one_of([("full", Mode::Full), ("incremental", Mode::Incremental), ("levels", Mode::Levels)]), default_value = "levels")]
     checkpoint_mode: Mode,
-    /// How the state is held while it is written: a reference to all of it, references to the changed pages, or by
-    /// stopping until it is written (for comparison)
+    /// How the state is preserved while a checkpoint is written: `cow` references the whole state, `dirty-flush`
+    /// references the changed pages, `stop` pauses the server (for comparison)
     #[arg(long, value_parser = one_of([("cow", CaptureBy::Cow), ("dirty-flush", CaptureBy::DirtyFlush), ("stop", CaptureBy::Stop)]), default_value = "cow")]
     capture: CaptureBy,
-    /// Bytes per second that a checkpoint is written at, so that it holds up nobody. Unless given: 16MiB while anything else is
-    /// written, and otherwise 128MiB
+    /// Checkpoint write rate in bytes per second, limited so that it does not delay clients (default: 16MiB during
+    /// other writes, otherwise 128MiB)
     #[arg(long, value_parser = config::size)]
     checkpoint_rate: Option<u64>,
-    /// When a server that starts loads its state: while it serves, what is asked for before the rest, or first of all
+    /// When to load the state at startup: `later` serves at once and loads requested keys first, `first` loads
+    /// everything before serving
     #[arg(long = "load", value_name = "LOAD", action = Set, value_parser = one_of([("first", false), ("later", true)]), default_value = "later")]
     load_later: bool,
-    /// Keep at most so much of the state in memory: what was not used lately stays in the checkpoint, and is read when it is wanted
+    /// Maximum size of the state kept in memory; pages not used recently are evicted and read from the checkpoint on
+    /// demand
     #[arg(long, value_parser = config::size)]
     memory: Option<u64>,
-    /// Restore points kept: the last so many
+    /// Number of most recent restore points to keep
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     keep_checkpoints: u64,
-    /// ... and the newest of each of the last so many hours
+    /// Also keep the newest restore point of each of the last N hours
     #[arg(long, default_value_t = 0)]
     keep_hourly: u64,
-    /// ... and of each of the last so many days
+    /// Also keep the newest restore point of each of the last N days
     #[arg(long, default_value_t = 0)]
     keep_daily: u64,
-    /// What of the log before a checkpoint stays: discard, trailing=N entries, keep-for-followers=SIZE
+    /// How much of the log before a checkpoint to keep: discard, trailing=N entries, keep-for-followers=SIZE
     #[arg(long, value_parser = config::retention, default_value = "trailing=500")]
     log_retention: Retention,
-    /// What becomes of log segments that are not needed any more: `archive` keeps them for `strata restore`
+    /// What to do with obsolete log segments: `archive` keeps them for `strata restore`
     #[arg(long, action = Set, value_parser = one_of([("remove", false), ("archive", true)]), default_value = "remove")]
     log_archive: bool,
-    /// Archive everything that a lost cluster needs: to a folder, `s3://BUCKET/FOLDER` or `webhdfs://HOST:PORT/FOLDER`
-    /// (several name nodes with commas). The same on all servers; credentials come from the environment. Not the log's segments of `--log-archive`
+    /// Archive everything needed to restore a lost cluster to a directory, `s3://BUCKET/FOLDER` or
+    /// `webhdfs://HOST:PORT/FOLDER` (separate several name nodes with commas). Must be the same on all servers;
+    /// credentials come from the environment. Unrelated to `--log-archive`
     #[arg(long = "archive", value_name = "URL")]
     archive_url: Option<String>,
-    /// How often the log is archived: what a loss of all servers may take
+    /// Interval at which the log is archived; this bounds the writes lost if all servers are lost
     #[arg(long, value_parser = config::duration, default_value = "500ms")]
     archive_every: Duration,
     /// How often a checkpoint is archived, if anything changed
     #[arg(long, value_parser = config::duration, default_value = "1m")]
     archive_checkpoint_every: Duration,
-    /// Bytes per second that checkpoints are archived at
+    /// Upload rate for archived checkpoints, in bytes per second
     #[arg(long, value_parser = config::size, default_value = "50MiB")]
     archive_rate: u64,
-    /// Bytes of the log that wait for an archive that can't be reached; beyond it they go, and a checkpoint closes the gap
+    /// Maximum bytes of log kept for an unreachable archive; beyond that the log is compacted and a checkpoint closes
+    /// the gap
     #[arg(long, value_parser = config::size, default_value = "256MiB")]
     archive_backlog: u64,
-    /// Restore points kept in the archive, with the log after the oldest: the last so many
+    /// Number of most recent restore points to keep in the archive, with the log after the oldest
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     archive_keep: u64,
-    /// ... and the newest of each of the last so many hours
+    /// Also keep the newest archived restore point of each of the last N hours
     #[arg(long, default_value_t = 24)]
     archive_keep_hourly: u64,
-    /// ... and of each of the last so many days
+    /// Also keep the newest archived restore point of each of the last N days
     #[arg(long, default_value_t = 7)]
     archive_keep_daily: u64,
-    /// A leader takes no more writes when so much of the log is not in a checkpoint; at half of it a checkpoint
-    /// begins whatever the triggers say
+    /// The leader rejects writes when this much log is not covered by a checkpoint; at half this size a checkpoint
+    /// starts regardless of the triggers
     #[arg(long, value_parser = config::size, default_value = "1GiB")]
     log_limit: u64,
-    /// Between two heartbeats of a leader
+    /// Interval between the leader's heartbeats
     #[arg(long, value_parser = config::duration, default_value = "50ms")]
     heartbeat: Duration,
-    /// A silent leader is waited for this long at the most, and up to as long again by chance; the same on all servers
+    /// Maximum election timeout, randomized to up to twice this value; must be the same on all servers
     #[arg(long, value_parser = config::duration, default_value = "300ms")]
     election_timeout: Duration,
-    /// `lease` saves a round where clocks can be trusted; the same on all servers. `local` answers reads from any server's state: unsafe, for experiments
+    /// `lease` saves a round trip if clocks can be trusted; must be the same on all servers. `local` serves reads from
+    /// any server's state: unsafe, for experiments
     #[arg(long, value_parser = one_of([("linearizable", Reads::Linearizable), ("lease", Reads::Lease), ("local", Reads::Local)]), default_value = "linearizable")]
     reads: Reads,
     /// `leader` acknowledges writes before they are replicated: unsafe, for experiments
@@ -138,34 +145,34 @@ pub struct Serve {
     /// `power-loss` keeps unsynced writes in memory, so that a kill loses them: for experiments
     #[arg(long, value_parser = one_of([("direct", DiskKind::Direct), ("power-loss", DiskKind::PowerLoss)]), default_value = "direct")]
     disk: DiskKind,
-    /// A log segment ends at this size
+    /// Start a new log segment at this size
     #[arg(long, value_parser = config::size, default_value = "16MiB")]
     segment_bytes: u64,
-    /// ... or at this age
+    /// Start a new log segment at this age
     #[arg(long, value_parser = config::duration)]
     segment_age: Option<Duration>,
-    /// Images travel in pieces of this size
+    /// Size of the chunks in which snapshots are sent
     #[arg(long, value_parser = config::size, default_value = "256KiB")]
     chunk_bytes: u64,
-    /// Bytes of an image under way to one follower
+    /// Maximum snapshot bytes in flight to one follower
     #[arg(long, value_parser = config::size, default_value = "4MiB")]
     transfer_window: u64,
-    /// Bytes of images per second, to all followers together; no limit unless given
+    /// Maximum snapshot bytes per second to all followers together (default: unlimited)
     #[arg(long, value_parser = config::size)]
     transfer_rate: Option<u64>,
     /// `delta` sends what changed since the follower's checkpoint, `full` everything
     #[arg(long = "transfer-mode", value_name = "TRANSFER_MODE", action = Set, value_parser = one_of([("delta", true), ("full", false)]), default_value = "delta")]
     transfer_delta: bool,
-    /// Bytes of the log that are kept while an image travels
+    /// Maximum bytes of log retained while a snapshot is in transit
     #[arg(long, value_parser = config::size, default_value = "256MiB")]
     transfer_pin: u64,
-    /// Threads that load checkpoints and decode the log at a start; 0: one per core, at most 4
+    /// Threads that load checkpoints and decode the log at startup; 0 means one per core, up to 4
     #[arg(long, default_value_t = 0)]
     threads: usize,
-    /// Carry this bug of the catalogue: for proving that tests find it, in debug builds and those with the feature `bugs`
+    /// Enable this planted bug, to prove that tests find it; needs a debug build or the feature `bugs`
     #[arg(long, value_name = "NAME", value_parser = bug, hide = true)]
     pub(super) bug: Option<PlantedBug>,
-    /// Stop when standard input ends: a server that must not outlive its parent
+    /// Stop when standard input is closed, so that the server does not outlive its parent
     #[arg(long)]
     exit_with_stdin: bool,
 }
@@ -176,10 +183,10 @@ fn bug(name: &str) -> Result<PlantedBug, String> {
     }
     bugs::find(name)
         .copied()
-        .ok_or_else(|| format!("{name}: no such bug; `shakedown sim --list-bugs` names them"))
+        .ok_or_else(|| format!("{name}: no such bug; `shakedown sim --list-bugs` lists them"))
 }
 
-/// Takes one of these names, which the help shows, for what it stands for.
+/// Returns a parser that accepts the given names, lists them in the help, and maps each to its value.
 fn one_of<T: Clone + Send + Sync + 'static, const N: usize>(
     choices: [(&'static str, T); N],
 ) -> impl TypedValueParser<Value = T> {
@@ -187,7 +194,10 @@ fn one_of<T: Clone + Send + Sync + 'static, const N: usize>(
     names.map(move |chosen| {
         let mut choices = choices.iter();
         let choice = choices.find(|(name, _)| *name == chosen);
-        choice.expect("no other name is taken").1.clone()
+        choice
+            .expect("the parser accepts only these names")
+            .1
+            .clone()
     })
 }
 
@@ -198,7 +208,7 @@ fn layout(shards: usize, bounds: Vec<String>) -> Result<Layout, String> {
     if shards > 1 && shards != bounds.len() + 1 {
         let count = bounds.len();
         return Err(format!(
-            "--shard-bounds has {count} keys, which begin {count} shards besides the first; --shards says {shards}"
+            "--shard-bounds has {count} keys, which start {count} shards after the first, but --shards is {shards}"
         ));
     }
     Layout::with_bounds(bounds).map_err(|error| format!("--shard-bounds: {error}"))
@@ -223,14 +233,11 @@ impl Serve {
         if self.segment_bytes < 64 << 10 {
             return Err("--segment-bytes must be at least 64KiB".into());
         }
-        if self.memory.is_some_and(|memory| memory < LEAST_MEMORY) {
-            return Err(format!(
-                "--memory must be at least {}MiB",
-                LEAST_MEMORY >> 20
-            ));
+        if self.memory.is_some_and(|memory| memory < MIN_MEMORY) {
+            return Err(format!("--memory must be at least {}MiB", MIN_MEMORY >> 20));
         }
         if self.memory.is_some() && !self.load_later {
-            return Err("--memory: with --load first, all of the state is in memory".into());
+            return Err("--memory cannot be combined with --load first, which keeps the whole state in memory".into());
         }
         let layout = layout(self.shards, self.shard_bounds)?;
         let config = Config {

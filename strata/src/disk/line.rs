@@ -1,5 +1,5 @@
-//! A file of one line of text and, on the next, the CRC32C of the first in hexadecimal. Replaced as a whole: a reader
-//! sees the old line or the new one.
+//! Small checksummed files: one line of text, followed by a line with its CRC32C in hexadecimal. Such a file is
+//! replaced atomically, so a reader sees either the old line or the new one.
 
 use super::{Disk, found, read_all};
 use crate::version;
@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use std::io;
 use std::ops::RangeInclusive;
 
-/// Reads the line; `None`: there is no such file. A file that is none of these is [`io::ErrorKind::InvalidData`].
+/// Reads the line, or returns `None` if the file does not exist. A malformed file gives [`io::ErrorKind::InvalidData`].
 pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<String>> {
     let Some(bytes) = found(read_all(disk, name))? else {
         return Ok(None);
@@ -19,8 +19,8 @@ pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<String>> {
     }
 }
 
-/// Reads what such a file says in JSON, whose field `version` must be one of these. What goes wrong becomes an error of the caller:
-/// `failed` of the disk, or `corrupt`.
+/// Reads the line as JSON whose `version` field must be in `versions`. I/O errors are mapped with `failed`, and invalid
+/// contents with `corrupt`.
 pub fn read_json<T: DeserializeOwned, E>(
     disk: &dyn Disk,
     name: &str,
@@ -41,7 +41,7 @@ struct Versioned {
     version: u32,
 }
 
-/// The version first: a later one may have other fields.
+/// Parses versioned JSON. The version is checked first, because a later one may have different fields.
 pub(crate) fn parse<T: DeserializeOwned>(
     json: &str,
     versions: RangeInclusive<u32>,
@@ -52,7 +52,7 @@ pub(crate) fn parse<T: DeserializeOwned>(
     serde_json::from_str(json).map_err(unread)
 }
 
-/// Puts a line in the place of the one before. `synced` false only where a bug is planted.
+/// Atomically replaces the file. `synced` is false only for a planted bug.
 pub fn replace(disk: &dyn Disk, name: &str, line: &str, synced: bool) -> io::Result<()> {
     let written = format!("{name}.tmp");
     let mut file = disk.create(&written)?;
@@ -64,20 +64,21 @@ pub fn replace(disk: &dyn Disk, name: &str, line: &str, synced: bool) -> io::Res
     disk.sync_folder("")
 }
 
-/// A line with its checksum.
+/// Returns the line followed by its checksum.
 pub(crate) fn seal(line: &str) -> String {
     format!("{line}\n{:08x}\n", crc32c::crc32c(line.as_bytes()))
 }
 
-/// The line, if it has its checksum.
+/// Verifies the checksum and returns the line.
 pub(crate) fn open(bytes: &[u8]) -> Result<&str, &'static str> {
     let text = std::str::from_utf8(bytes).map_err(|_| "not text")?;
     let parts = text
         .strip_suffix('\n')
         .and_then(|text| text.split_once('\n'));
     let (line, _) = parts.ok_or("no checksum")?;
-    match text == seal(line) {
-        true => Ok(line),
-        false => Err("the checksum differs"),
+    if text == seal(line) {
+        Ok(line)
+    } else {
+        Err("the checksum differs")
     }
 }

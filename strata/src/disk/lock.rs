@@ -1,7 +1,7 @@
-//! Who may use a data folder: one server alone, or any number of tools that only read.
+//! Locks a data directory, either exclusively for a server or shared between read-only tools.
 //!
-//! The lock is the kernel's, on the file [`NAME`]. It ends with the process that holds it, however that ends, and
-//! programs that this one starts do not inherit it. The file's content is for people: the process that locked it last.
+//! The lock is a kernel lock on the file [`NAME`]. It is released when the holder exits for any reason, and child
+//! processes do not inherit it. The file contains the ID of the last process that locked it, for error messages.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
@@ -10,43 +10,43 @@ use std::path::Path;
 
 const NAME: &str = "LOCK";
 
-/// Whether nobody has locked this folder yet, since there were locks.
-pub fn is_new(folder: &Path) -> bool {
-    !folder.join(NAME).exists()
+/// Returns whether the directory has no lock file yet.
+pub fn is_new(dir: &Path) -> bool {
+    !dir.join(NAME).exists()
 }
 
-/// For who writes: nobody else may use the folder while the file is open.
-pub fn exclusive(folder: &Path) -> io::Result<File> {
+/// Takes the exclusive lock, which is held while the returned file is open.
+pub fn exclusive(dir: &Path) -> io::Result<File> {
     let file = OpenOptions::new()
         .read(true)
         .write(true)
         .create(true)
         .truncate(false)
-        .open(folder.join(NAME))?;
-    must_hold(file.try_lock(), &file, folder)?;
-    // Always as long, so that whoever reads it meanwhile sees a whole number.
+        .open(dir.join(NAME))?;
+    check_locked(file.try_lock(), &file, dir)?;
+    // The fixed width ensures that a concurrent reader sees a complete number.
     file.write_all_at(format!("{:<20}\n", std::process::id()).as_bytes(), 0)?;
     Ok(file)
 }
 
-/// For who only reads: others may read too, and no server may start. Nothing is written; `None`: no server that locks
-/// has ever used the folder.
-pub fn shared(folder: &Path) -> io::Result<Option<File>> {
-    let Some(file) = super::found(File::open(folder.join(NAME)))? else {
+/// Takes a shared lock, which admits other readers but no server. Writes nothing. Returns `None` if the directory has
+/// no lock file.
+pub fn shared(dir: &Path) -> io::Result<Option<File>> {
+    let Some(file) = super::found(File::open(dir.join(NAME)))? else {
         return Ok(None);
     };
-    must_hold(file.try_lock_shared(), &file, folder)?;
+    check_locked(file.try_lock_shared(), &file, dir)?;
     Ok(Some(file))
 }
 
-/// Some file systems have no locks. What worked without goes on working.
-fn must_hold(locked: Result<(), TryLockError>, file: &File, folder: &Path) -> io::Result<()> {
+/// Fails if the lock is held by another process. On file systems without locks, only logs a warning.
+fn check_locked(locked: Result<(), TryLockError>, file: &File, dir: &Path) -> io::Result<()> {
     match locked {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => return Err(in_use(file)),
         Err(TryLockError::Error(error)) => {
-            let folder = folder.display();
-            tracing::warn!(%folder, %error, "the data folder can't be locked: a second server on it would not be noticed");
+            let dir = dir.display();
+            tracing::warn!(%dir, %error, "cannot lock the data directory; a second server on it would not be detected");
         }
     }
     Ok(())
@@ -55,10 +55,10 @@ fn must_hold(locked: Result<(), TryLockError>, file: &File, folder: &Path) -> io
 fn in_use(file: &File) -> io::Error {
     let only_read = file.try_lock_shared().is_ok();
     let text = if only_read {
-        "in use by strata inspect, verify or restore: wait until that has ended".into()
+        "in use by strata inspect, verify or restore: wait until it has finished".into()
     } else {
         let mut content = [0; 20];
-        // Who just took it may not have written yet.
+        // A process that has just taken the lock may not have written its ID yet.
         let read = file.read_exact_at(&mut content, 0);
         let holder = match (
             read,
@@ -67,7 +67,7 @@ fn in_use(file: &File) -> io::Error {
             (Ok(()), Ok(id)) => format!("process {id}"),
             _ => "another process".into(),
         };
-        format!("in use by {holder}: stop that first, or name another folder")
+        format!("in use by {holder}: stop it first, or use another directory")
     };
     io::Error::new(io::ErrorKind::ResourceBusy, text)
 }

@@ -1,7 +1,7 @@
-//! The only door to stable storage.
+//! The interface to stable storage.
 //!
-//! Everything that strata keeps goes through [`Disk`], so that a simulated disk can lose, tear and fail
-//! what a real one would. Names are relative to the data folder; a folder inside it is part of the name.
+//! All of strata's persistent data goes through [`Disk`], so that a simulated disk can lose, tear and fail writes as a
+//! real one would. File names are paths relative to the data directory.
 
 pub mod line;
 mod lock;
@@ -17,22 +17,22 @@ pub use within::Within;
 
 use std::io;
 
-/// A data folder.
+/// A data directory.
 pub trait Disk: Send + Sync {
-    /// Names of all files below `folder` (empty: the data folder itself), sorted, not recursive.
-    fn list(&self, folder: &str) -> io::Result<Vec<String>>;
+    /// Returns the sorted names of the files directly in `directory`. An empty `directory` means the data directory itself.
+    fn list(&self, directory: &str) -> io::Result<Vec<String>>;
     /// Creates a file, or empties it when it exists. Its name is durable after [`Disk::sync_folder`].
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
     /// Replaces `to` atomically. Durable after [`Disk::sync_folder`].
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Makes creations, renames and removals in this folder durable.
-    fn sync_folder(&self, folder: &str) -> io::Result<()>;
-    fn create_folder(&self, folder: &str) -> io::Result<()>;
+    /// Makes creations, renames and removals in this directory durable.
+    fn sync_folder(&self, directory: &str) -> io::Result<()>;
+    fn create_folder(&self, directory: &str) -> io::Result<()>;
 }
 
-/// `None` where the file or folder is missing.
+/// Converts a `NotFound` error to `None`.
 pub(crate) fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -40,7 +40,7 @@ pub(crate) fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// All bytes of a file.
+/// Reads a whole file.
 pub(crate) fn read_all(disk: &dyn Disk, name: &str) -> io::Result<Vec<u8>> {
     let file = disk.open(name)?;
     let mut bytes = vec![0; file.length()? as usize];
@@ -51,7 +51,7 @@ pub(crate) fn read_all(disk: &dyn Disk, name: &str) -> io::Result<Vec<u8>> {
 /// An open file.
 pub trait DiskFile: Send + Sync {
     fn length(&self) -> io::Result<u64>;
-    /// Fills `buf` from `offset`; an error when the file ends before.
+    /// Fills `buf` from `offset`. Fails if the file is too short.
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<()>;
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Makes the content and length durable.

@@ -1,10 +1,9 @@
-//! Loses at a kill what a power loss would lose.
+//! A disk on which killing the process has the effect of a power loss.
 //!
-//! The kernel keeps what a killed process had written; a machine without power does not. This disk holds
-//! unsynced writes in the memory of the process and passes them on when the file is synced, so that `kill -9`
-//! loses exactly what was not synced. For fault experiments (`strata serve --disk power-loss`); it costs memory
-//! for every unsynced byte. Creations, renames and removals pass through at once: a name that a power loss would
-//! also have lost remains, with the content that was synced.
+//! The kernel keeps the writes of a killed process, whereas a power loss does not. This disk buffers writes in process
+//! memory until the file is synced, so `kill -9` loses exactly the unsynced data. It is meant for fault experiments
+//! (`strata serve --disk power-loss`) and uses memory for every unsynced byte. Creations, renames and removals take
+//! effect immediately, so a directory entry that a power loss could have lost survives, with its synced contents.
 
 use super::{Disk, DiskFile, RealDisk};
 use parking_lot::Mutex;
@@ -52,8 +51,8 @@ impl PowerLossDisk {
 }
 
 impl Disk for PowerLossDisk {
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.real.list(folder)
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        self.real.list(directory)
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
@@ -83,12 +82,12 @@ impl Disk for PowerLossDisk {
         self.real.remove(name)
     }
 
-    fn sync_folder(&self, folder: &str) -> io::Result<()> {
-        self.real.sync_folder(folder)
+    fn sync_folder(&self, directory: &str) -> io::Result<()> {
+        self.real.sync_folder(directory)
     }
 
-    fn create_folder(&self, folder: &str) -> io::Result<()> {
-        self.real.create_folder(folder)
+    fn create_folder(&self, directory: &str) -> io::Result<()> {
+        self.real.create_folder(directory)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The operating system's files.
+//! The [`Disk`] implementation for the real file system.
 
 use super::{Disk, DiskFile, lock};
 use std::fs::{self, File, OpenOptions};
@@ -6,28 +6,29 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// A folder of the file system.
+/// A directory in the file system.
 pub struct RealDisk {
     root: PathBuf,
-    /// Holds the folder's lock as long as anybody uses this disk.
+    /// Holds the directory's lock for the lifetime of this disk.
     _lock: Option<File>,
 }
 
 impl RealDisk {
-    /// Makes the folder if it is missing. Keeps nobody else out.
+    /// Opens a directory without locking it, creating it if necessary.
     pub fn open(root: &Path) -> io::Result<Self> {
-        make_folder(root, &sync)?;
+        create_durably(root, &sync)?;
         Ok(Self {
             root: root.to_owned(),
             _lock: None,
         })
     }
 
-    /// For a server: makes the folder if it is missing, and refuses one that another process uses.
+    /// Opens a directory for a server, creating it if necessary. Fails if another process is using it.
     pub fn open_exclusive(root: &Path) -> io::Result<Self> {
-        let made = make_folder(root, &sync)?;
+        let made = create_durably(root, &sync)?;
         if !made && lock::is_new(root) {
-            // Whoever made it may not have synced its name. Nor may this server be allowed to.
+            // The directory's creator may not have synced its entry. Ignore errors, since this server may lack
+            // permission.
             let _ = sync(&parent(root)?);
         }
         Ok(Self {
@@ -36,7 +37,7 @@ impl RealDisk {
         })
     }
 
-    /// For who only reads a folder that exists: refuses one that a server uses.
+    /// Opens an existing directory for reading. Fails if a server is using it.
     pub fn open_shared(root: &Path) -> io::Result<Self> {
         Ok(Self {
             root: root.to_owned(),
@@ -49,33 +50,33 @@ impl RealDisk {
     }
 }
 
-/// Makes a folder and whatever is missing above it, and makes their names durable; false if it was there.
-fn make_folder(folder: &Path, sync: &dyn Fn(&Path) -> io::Result<()>) -> io::Result<bool> {
-    let folder = std::path::absolute(folder)?;
-    let missing: Vec<&Path> = folder
+/// Durably creates a directory and any missing parents. Returns false if it already existed.
+fn create_durably(directory: &Path, sync: &dyn Fn(&Path) -> io::Result<()>) -> io::Result<bool> {
+    let directory = std::path::absolute(directory)?;
+    let missing: Vec<&Path> = directory
         .ancestors()
         .take_while(|level| !level.exists())
         .collect();
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(&directory)?;
     for level in missing.iter().rev() {
         sync(&parent(level)?)?;
     }
     Ok(!missing.is_empty())
 }
 
-fn parent(folder: &Path) -> io::Result<PathBuf> {
-    let folder = std::path::absolute(folder)?;
-    Ok(folder.parent().unwrap_or(&folder).to_owned())
+fn parent(directory: &Path) -> io::Result<PathBuf> {
+    let directory = std::path::absolute(directory)?;
+    Ok(directory.parent().unwrap_or(&directory).to_owned())
 }
 
-fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
 }
 
 impl Disk for RealDisk {
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.path(folder))? {
+        for entry in fs::read_dir(self.path(directory))? {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 names.push(entry.file_name().to_string_lossy().into_owned());
@@ -112,12 +113,12 @@ impl Disk for RealDisk {
         fs::remove_file(self.path(name))
     }
 
-    fn sync_folder(&self, folder: &str) -> io::Result<()> {
-        sync(&self.path(folder))
+    fn sync_folder(&self, directory: &str) -> io::Result<()> {
+        sync(&self.path(directory))
     }
 
-    fn create_folder(&self, folder: &str) -> io::Result<()> {
-        fs::create_dir_all(self.path(folder))?;
+    fn create_folder(&self, directory: &str) -> io::Result<()> {
+        fs::create_dir_all(self.path(directory))?;
         sync(&self.root)
     }
 }
@@ -149,49 +150,49 @@ mod tests {
     use std::process::{Command, Stdio};
 
     #[test]
-    fn the_names_of_all_folders_that_were_made_are_synced_in_the_folders_above_them() {
+    fn the_parents_of_all_created_directories_are_synced() {
         let dir = tempfile::tempdir().unwrap();
         let synced = RefCell::new(Vec::new());
-        let note = |folder: &Path| {
-            synced.borrow_mut().push(folder.to_owned());
-            sync(folder)
+        let note = |directory: &Path| {
+            synced.borrow_mut().push(directory.to_owned());
+            sync(directory)
         };
         let deep = dir.path().join("a/b/c");
-        assert!(make_folder(&deep, &note).unwrap());
+        assert!(create_durably(&deep, &note).unwrap());
         let above = [
             dir.path().into(),
             dir.path().join("a"),
             dir.path().join("a/b"),
         ];
         assert_eq!(synced.take(), above);
-        assert!(!make_folder(&deep, &note).unwrap());
+        assert!(!create_durably(&deep, &note).unwrap());
         assert!(synced.take().is_empty());
     }
 
     fn refusal(opened: io::Result<RealDisk>) -> String {
-        opened.err().expect("the folder is in use").to_string()
+        opened.err().expect("the directory is in use").to_string()
     }
 
     #[test]
-    fn a_folder_has_one_user_that_writes_or_many_that_read() {
+    fn a_directory_has_one_writer_or_many_readers() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path();
-        // Never locked: there is nothing to hold, and nothing is made.
-        RealDisk::open_shared(folder).unwrap();
-        assert_eq!(fs::read_dir(folder).unwrap().count(), 0);
+        let directory = dir.path();
+        // A directory that was never locked has no lock file, and a reader does not create one.
+        RealDisk::open_shared(directory).unwrap();
+        assert_eq!(fs::read_dir(directory).unwrap().count(), 0);
 
-        let server = RealDisk::open_exclusive(folder).unwrap();
+        let server = RealDisk::open_exclusive(directory).unwrap();
         let holder = format!("process {}", std::process::id());
-        assert!(refusal(RealDisk::open_exclusive(folder)).contains(&holder));
-        assert!(refusal(RealDisk::open_shared(folder)).contains(&holder));
-        // Programs started by the holder do not hold it.
+        assert!(refusal(RealDisk::open_exclusive(directory)).contains(&holder));
+        assert!(refusal(RealDisk::open_shared(directory)).contains(&holder));
+        // Child processes do not inherit the lock.
         let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
         drop(server);
 
-        let readers = [(); 2].map(|()| RealDisk::open_shared(folder).unwrap());
-        assert!(refusal(RealDisk::open_exclusive(folder)).contains("strata inspect"));
+        let readers = [(); 2].map(|()| RealDisk::open_shared(directory).unwrap());
+        assert!(refusal(RealDisk::open_exclusive(directory)).contains("strata inspect"));
         drop(readers);
-        RealDisk::open_exclusive(folder).unwrap();
+        RealDisk::open_exclusive(directory).unwrap();
         drop(child.stdin.take());
         child.wait().unwrap();
     }

@@ -1,11 +1,11 @@
-//! A disk in memory that forgets what was not synced.
+//! An in-memory disk that loses unsynced data in a simulated crash.
 //!
-//! Every write, length change, creation, rename and removal is *pending* until the file or folder is synced. At
-//! a crash the caller's generator decides what of the pending becomes real: nothing, a beginning, some of it,
-//! or a torn piece of one write. A test can also ask for the crash to come at exactly the k-th step.
+//! Every write, length change, creation, rename and removal is *pending* until its file or directory is synced. In a
+//! crash, the caller's random generator decides which pending changes survive: none, a prefix, a random subset, or a
+//! prefix with a torn last write. A test can also schedule the crash for an exact step.
 //!
-//! Where a sync of a file fails, what it was to write stays readable and is *forgotten*: later syncs succeed without
-//! writing it, as with the page cache of Linux (Rebello et al., "Can Applications Recover from fsync Failures?").
+//! If a file sync fails, the data it should have written stays readable but is *forgotten*: later syncs succeed without
+//! writing it, as with the Linux page cache (Rebello et al., "Can Applications Recover from fsync Failures?").
 
 use super::{Disk, DiskFile};
 use parking_lot::{Mutex, MutexGuard};
@@ -38,7 +38,7 @@ struct File {
     durable: Vec<u8>,
     current: Vec<u8>,
     pending: Vec<Write>,
-    /// What a sync that failed was to write: at a crash it may be there in part, after another sync it is not.
+    /// The writes of a failed sync. A crash may persist some of them, but the next successful sync drops them.
     forgotten: Vec<Write>,
 }
 
@@ -50,7 +50,7 @@ struct DiskState {
     pending_names: Vec<NameChange>,
     steps: u64,
     crash_at: Option<u64>,
-    /// Counts crashes: files opened before the last one are dead.
+    /// Number of crashes so far. Files opened before the last crash are invalid.
     generation: u64,
 }
 
@@ -63,17 +63,17 @@ impl SimDisk {
         Self::default()
     }
 
-    /// Changes so far: writes, syncs, creations, renames and removals.
+    /// Returns the number of writes, syncs, creations, renames and removals so far.
     pub fn steps(&self) -> u64 {
         self.0.lock().steps
     }
 
-    /// From this step on everything fails, as if the power had gone.
+    /// Makes every change from this step on fail, as if the power had gone out.
     pub fn crash_at(&self, step: Option<u64>) {
         self.0.lock().crash_at = step;
     }
 
-    /// The power goes and comes back: of what was not synced, `rng` decides what is there.
+    /// Simulates a power loss and restart. `rng` decides which unsynced changes survive.
     pub fn crash(&self, rng: &mut CrashRng) {
         let mut state = self.0.lock();
         state.crash_at = None;
@@ -89,7 +89,7 @@ impl SimDisk {
                     1 => position < prefix,
                     2 => rng.next_u64().is_multiple_of(2),
                     _ if position == prefix => {
-                        // A torn write: only its beginning arrived.
+                        // A torn write: only a prefix is persisted.
                         if let Write::Bytes(offset, bytes) = &write {
                             let cut = rng.next_u64() as usize % (bytes.len() + 1);
                             apply(
@@ -115,14 +115,14 @@ impl SimDisk {
         state.names = state.durable_names.clone();
     }
 
-    /// The process ends and the machine goes on: everything written stays, but is no more durable than before.
+    /// Simulates killing the process. All writes stay visible, but unsynced ones remain pending.
     pub fn kill(&self) {
         let mut state = self.0.lock();
         state.crash_at = None;
         state.generation += 1;
     }
 
-    /// Another disk with the same content, all of it durable.
+    /// Returns a copy of the disk in which all contents are durable.
     pub fn fork(&self) -> Self {
         let state = self.0.lock();
         let files = state.files.iter().map(|file| File {
@@ -138,7 +138,7 @@ impl SimDisk {
         })))
     }
 
-    /// Flips a bit of a file, durably; false if the file is shorter.
+    /// Durably flips a bit at `offset`. Returns false if the file is missing or too short.
     pub fn corrupt(&self, name: &str, offset: u64) -> bool {
         let mut state = self.0.lock();
         let Some(&inode) = state.names.get(name) else {
@@ -164,11 +164,11 @@ impl SimDisk {
 }
 
 impl Disk for SimDisk {
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
         let state = self.0.lock();
         let names = state.names.keys().filter_map(|name| {
             let (parent, file) = split(name);
-            (parent == folder).then(|| file.to_owned())
+            (parent == directory).then(|| file.to_owned())
         });
         Ok(names.collect())
     }
@@ -208,7 +208,7 @@ impl Disk for SimDisk {
         let mut state = self.step()?;
         let inode = state.names.remove(from).ok_or_else(|| missing(from))?;
         state.names.insert(to.to_owned(), inode);
-        // One atomic change: a crash shows the old name or the new one.
+        // The rename is atomic: after a crash, the file has either the old name or the new one.
         state.pending_names.extend([
             NameChange::Link(to.to_owned(), inode),
             NameChange::Unlink(from.to_owned()),
@@ -225,12 +225,12 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn sync_folder(&self, folder: &str) -> io::Result<()> {
+    fn sync_folder(&self, directory: &str) -> io::Result<()> {
         let mut state = self.step()?;
         let changes = std::mem::take(&mut state.pending_names);
         for change in changes {
             let (NameChange::Link(name, _) | NameChange::Unlink(name)) = &change;
-            if split(name).0 == folder {
+            if split(name).0 == directory {
                 change_name(&mut state.durable_names, change);
             } else {
                 state.pending_names.push(change);
@@ -239,7 +239,7 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn create_folder(&self, _folder: &str) -> io::Result<()> {
+    fn create_folder(&self, _directory: &str) -> io::Result<()> {
         Ok(())
     }
 }
@@ -324,7 +324,7 @@ fn apply(content: &mut Vec<u8>, write: &Write) {
 fn change_name(names: &mut BTreeMap<String, Inode>, change: NameChange) {
     match change {
         NameChange::Link(name, inode) => {
-            // A file has one name here: linking it anew is the other half of a rename.
+            // A file has only one name here, so a new link also completes a rename.
             names.retain(|_, linked| *linked != inode);
             names.insert(name, inode);
         }
@@ -348,7 +348,7 @@ mod tests {
     use rand::SeedableRng;
 
     #[test]
-    fn what_was_synced_survives_every_crash_and_what_was_not_may_go() {
+    fn synced_data_survives_every_crash_and_unsynced_data_may_not() {
         let mut lost = 0;
         for seed in 0..100 {
             let disk = SimDisk::new();
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rename_is_there_as_a_whole_or_not_at_all() {
+    fn a_rename_is_atomic() {
         for seed in 0..100 {
             let disk = SimDisk::new();
             disk.create("old").unwrap().sync().unwrap();
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failed_sync_was_to_write_is_readable_and_not_written_by_the_next_one() {
+    fn data_of_a_failed_sync_is_readable_but_never_becomes_durable() {
         let disk = SimDisk::new();
         let mut file = disk.create("a").unwrap();
         file.write_at(0, b"kept").unwrap();

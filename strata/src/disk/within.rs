@@ -1,4 +1,4 @@
-//! A folder inside a data folder, as if it were one itself.
+//! A view of a subdirectory as a [`Disk`] of its own.
 
 use super::{Disk, DiskFile};
 use std::io;
@@ -7,40 +7,40 @@ use std::sync::Arc;
 
 pub struct Within<D> {
     disk: D,
-    /// Empty: all of it.
-    folder: String,
+    /// Path of the subdirectory, or empty for the whole disk.
+    directory: String,
 }
 
 impl Within<Arc<dyn Disk>> {
-    /// Makes the folder if it is missing.
-    pub fn open(disk: Arc<dyn Disk>, folder: &str) -> io::Result<Self> {
-        disk.create_folder(folder)?;
+    /// Opens a subdirectory, creating it if necessary.
+    pub fn open(disk: Arc<dyn Disk>, directory: &str) -> io::Result<Self> {
+        disk.create_folder(directory)?;
         disk.sync_folder("")?;
-        Ok(Self::of(disk, folder))
+        Ok(Self::of(disk, directory))
     }
 }
 
 impl<D> Within<D> {
-    /// Changes nothing; what is in a folder that is missing is missing, too.
-    pub fn of(disk: D, folder: &str) -> Self {
+    /// Creates the view without touching the disk. If the subdirectory is missing, so are its files.
+    pub fn of(disk: D, directory: &str) -> Self {
         Self {
             disk,
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
         }
     }
 
     fn path(&self, name: &str) -> String {
-        match (self.folder.as_str(), name) {
+        match (self.directory.as_str(), name) {
             ("", name) => name.to_owned(),
-            (folder, "") => folder.to_owned(),
-            (folder, name) => format!("{folder}/{name}"),
+            (directory, "") => directory.to_owned(),
+            (directory, name) => format!("{directory}/{name}"),
         }
     }
 }
 
 impl<'d, D: Deref<Target = dyn Disk + 'd> + Send + Sync> Disk for Within<D> {
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.disk.list(&self.path(folder))
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        self.disk.list(&self.path(directory))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
@@ -59,12 +59,12 @@ impl<'d, D: Deref<Target = dyn Disk + 'd> + Send + Sync> Disk for Within<D> {
         self.disk.remove(&self.path(name))
     }
 
-    fn sync_folder(&self, folder: &str) -> io::Result<()> {
-        self.disk.sync_folder(&self.path(folder))
+    fn sync_folder(&self, directory: &str) -> io::Result<()> {
+        self.disk.sync_folder(&self.path(directory))
     }
 
-    fn create_folder(&self, folder: &str) -> io::Result<()> {
-        self.disk.create_folder(&self.path(folder))
+    fn create_folder(&self, directory: &str) -> io::Result<()> {
+        self.disk.create_folder(&self.path(directory))
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_inside_is_seen_from_both_sides() {
+    fn files_are_visible_through_the_view_and_the_outer_disk() {
         let outer = SimDisk::new();
         let inner = Within::open(Arc::new(outer.clone()), "part").unwrap();
         inner.create("a.tmp").unwrap().write_at(0, b"1").unwrap();

@@ -1,16 +1,15 @@
-//! The delta log: one durable, ordered stream of entries, hard states and marks.
+//! The delta log (write-ahead log): one durable, ordered stream of entries, hard states and snapshot marks.
 //!
-//! One stream, so that entries and hard state can't disagree after a crash. Where a server has several shards, they share
-//! it, so that one sync serves all; a segment goes when no shard needs it. It is cut into segments; each begins
-//! with what the removed ones before it would have told (hard state, and what precedes its first entry),
-//! so the beginning of the log can go segment by segment once a checkpoint covers it.
+//! A single stream keeps entries and hard state consistent after a crash. All shards of a server share it, so that one
+//! sync serves them all. The log is divided into segments. Each starts with the state that the earlier segments
+//! established (the hard state and the position before its first entry), so a segment can be removed once checkpoints
+//! cover it for every shard.
 //!
-//! A record that fails its checksum ends the log if nothing behind it proves that it had been synced: that is the
-//! torn tail of a crash, and it is cut off. Every record says up to where the segment was synced when it was
-//! written; where a later record proves that the broken one had been synced, the log is corrupt, and that is
-//! an error with file and offset, never a silent cut. When nothing more comes after a sync, a record of its own says
-//! so ([`DeltaLog::mark_synced`]). A note beside the log ([`reach`]) says how far it had come, so that a lost end is an
-//! error too. See [`record`] for the bytes.
+//! A record with a bad checksum is treated as a torn tail and truncated, unless a later record proves that it had been
+//! synced. For this purpose, every record stores how much of the segment was synced when it was written, and an idle
+//! log gets a dedicated record ([`DeltaLog::mark_synced`]). Damage to synced data is always an error with file and
+//! offset, never a silent truncation. A separate file ([`reach`]) records how far the log was durable, so that a
+//! missing tail is an error too. See [`record`] for the format.
 
 mod reach;
 mod record;
@@ -23,30 +22,30 @@ pub use replay::{Replayed, SegmentInfo, inspect, replay, replay_shards};
 use crate::bugs::{Bug, planted};
 use crate::disk::{Disk, found};
 use crate::types::{Entry, HardState, Index, ShardId, Term};
-use reach::{Note, Reach};
+use reach::{DurableEnd, EndMarker};
 use record::Record;
 use segment::{Closed, Segment};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-/// The folder of the segments.
+/// The directory that holds the segments.
 pub const FOLDER: &str = "log";
-/// The folder of segments that are kept for restoring states of the past.
+/// The directory of obsolete segments that are kept for point-in-time restores.
 pub const ARCHIVE: &str = "archive";
 
-/// When a segment ends, and what becomes of it.
+/// Settings for segment rotation and retention.
 #[derive(Clone, Copy, Debug)]
 pub struct Segments {
     pub bytes: u64,
-    /// A segment also ends at this age.
+    /// Maximum age of a segment before a new one is started.
     pub millis: Option<u64>,
-    /// Segments that are not needed any more are kept in [`ARCHIVE`].
+    /// Whether obsolete segments are moved to [`ARCHIVE`] instead of being removed.
     pub archive: bool,
 }
 
 impl Segments {
-    /// Ended by size only, and removed.
+    /// Returns settings that rotate by size only and remove obsolete segments.
     pub fn of(bytes: u64) -> Self {
         Self {
             bytes,
@@ -66,15 +65,15 @@ pub enum LogError {
         offset: u64,
         what: String,
     },
-    /// Nothing in the log itself shows it.
+    /// The log's tail is missing although it had been durable. Only the separate end marker reveals this.
     #[error(
-        "{file}: {}, and was durable up to byte {bytes}: the log had gone on to entry {entry} at least. Bring the file \
-         back from a copy, or replace this server (remove it, empty its folder, add it)",
+        "{file}: {}, but it was durable up to byte {bytes}: the log had reached entry {entry} or later. Restore the file \
+         from a copy, or replace this server (remove it, empty its data directory, and add it again)",
         found.map_or("missing".into(), |end| format!("ends at byte {end}"))
     )]
     Lost {
         file: String,
-        /// Where it ends now, if it is there.
+        /// The segment's current length, or `None` if it is missing.
         found: Option<u64>,
         bytes: u64,
         entry: Index,
@@ -89,48 +88,48 @@ impl LogError {
         }
     }
 
-    fn of_segment(number: u64) -> impl Fn(io::Error) -> Self + Copy {
+    fn for_segment(number: u64) -> impl Fn(io::Error) -> Self + Copy {
         move |source| Self::of(&name(number))(source)
     }
 }
 
-/// Bytes that an entry takes besides its data.
+/// Bytes that an entry occupies in addition to its data.
 pub const ENTRY_OVERHEAD: u64 = record::RECORD_LEN as u64;
 
-/// Of a log that is shared, so many segments may hold what is of use to others only. A start reads them all.
-const ROOM_FOR_OTHERS: u64 = 2;
+/// Maximum number of segments of a shared log that are retained only for followers. Startup reads all of them.
+const MAX_SEGMENTS_FOR_FOLLOWERS: u64 = 2;
 
 /// The log, open for appending.
 pub struct DeltaLog {
     disk: Arc<dyn Disk>,
     segments: Segments,
-    /// By shard.
+    /// The state of each shard.
     streams: Vec<Stream>,
-    /// Whose records are being written.
+    /// The shard whose records are currently being written.
     writing: ShardId,
-    /// Oldest first.
+    /// Completed segments, oldest first.
     closed: VecDeque<Closed>,
     archived: VecDeque<Closed>,
     current: Segment,
-    note: Note,
+    end_marker: EndMarker,
     buffer: Vec<u8>,
 }
 
-/// What the log has of one shard.
+/// The log's state for one shard.
 #[derive(Clone, Copy, Debug, Default)]
 struct Stream {
     hard_state: HardState,
     last: (Index, Term),
-    /// Entries before this one are not needed any more.
+    /// Entries before this index are no longer needed.
     first: Index,
-    /// Those up to this one are in a checkpoint, and only of use to others.
+    /// Entries up to this index are in a checkpoint, and only useful to followers.
     covered: Index,
-    /// Nor are archived ones up to this restore point.
+    /// The oldest restore point. Archived entries up to it are no longer needed.
     oldest: Index,
 }
 
 impl DeltaLog {
-    /// Opens the log of a data folder, or makes an empty one; returns what it holds.
+    /// Opens or creates the log of a data directory and returns its contents.
     pub fn open(
         disk: Arc<dyn Disk>,
         segments: Segments,
@@ -140,21 +139,22 @@ impl DeltaLog {
         Ok((log, replayed.swap_remove(0)))
     }
 
-    /// The same for several shards; what it holds of each.
+    /// Like [`DeltaLog::open`], for several shards. Returns the contents of each.
     pub fn open_shards(
         disk: Arc<dyn Disk>,
         segments: Segments,
         shards: usize,
         threads: usize,
     ) -> Result<(Self, Vec<Replayed>), LogError> {
-        for folder in [FOLDER, ARCHIVE] {
-            disk.create_folder(folder).map_err(LogError::of(folder))?;
+        for directory in [FOLDER, ARCHIVE] {
+            disk.create_folder(directory)
+                .map_err(LogError::of(directory))?;
         }
         let mut replayed = replay::replay_shards(disk.as_ref(), &[FOLDER], shards, threads)?;
         if let Some(lost) = replayed[0].lost.take() {
             return Err(lost);
         }
-        write_again(disk.as_ref(), &replayed[0])?;
+        rewrite_unsynced_tail(disk.as_ref(), &replayed[0])?;
         let archived = replay::ends(disk.as_ref(), ARCHIVE, shards)?;
         let closed = std::mem::take(&mut replayed[0].segments);
         let number = replayed[0].last_number + 1;
@@ -166,9 +166,9 @@ impl DeltaLog {
                 .map_or(replayed.base, |entry| (entry.index, entry.term)),
             ..Stream::default()
         });
-        // Always a new segment: the old ones are never written again.
+        // Always start a new segment, so that nothing is appended to an old one.
         let current = Segment::create(disk.as_ref(), number, shards)?;
-        let note = Note::open(disk.as_ref())?;
+        let end_marker = EndMarker::open(disk.as_ref())?;
         let mut log = Self {
             streams: streams.collect(),
             writing: ShardId::default(),
@@ -177,18 +177,18 @@ impl DeltaLog {
             closed,
             archived,
             current,
-            note,
+            end_marker,
             buffer: Vec::new(),
         };
         log.put_preamble();
         log.write()?;
         log.sync()?;
-        log.note_reach()?;
+        log.write_end_marker()?;
         Ok((log, replayed))
     }
 
-    /// Appends a batch: first the mark (the log starts anew after an installed image), then the entries, then
-    /// the hard state. Durable after [`DeltaLog::sync`].
+    /// Appends a batch: first the mark, which restarts the log after an installed snapshot, then the entries, then the
+    /// hard state. The batch is durable after [`DeltaLog::sync`].
     pub fn append(
         &mut self,
         mark: Option<(Index, Term)>,
@@ -199,7 +199,7 @@ impl DeltaLog {
         self.append_to(ShardId::default(), mark, entries, hard_state, time_ms)
     }
 
-    /// The same for one of several shards.
+    /// Like [`DeltaLog::append`], for the given shard.
     pub fn append_to(
         &mut self,
         shard: ShardId,
@@ -217,27 +217,28 @@ impl DeltaLog {
             self.roll()?;
             self.current.since_ms = Some(time_ms);
         }
-        self.turn_to(shard);
-        let place = shard.place();
+        self.switch_shard(shard);
+        let shard_index = shard.place();
         if let Some((index, term)) = mark {
             self.put(Record::Mark { index, term }, time_ms);
-            self.streams[place].last = (index, term);
+            self.streams[shard_index].last = (index, term);
         }
         for entry in entries {
             self.put(Record::Entry(entry.clone()), time_ms);
-            self.streams[place].last = (entry.index, entry.term);
-            let end = &mut self.current.ends[place];
+            self.streams[shard_index].last = (entry.index, entry.term);
+            let end = &mut self.current.ends[shard_index];
             *end = entry.index.max(*end);
         }
         if let Some(hard_state) = hard_state {
-            self.streams[place].hard_state = hard_state;
+            self.streams[shard_index].hard_state = hard_state;
             self.put(Record::HardState(hard_state), time_ms);
         }
         self.write()
     }
 
-    /// Says that everything of this shard up to `index` is committed, if nothing said it yet: the last entries are, when no
-    /// other came after them. They must be in this log as they were committed.
+    /// Records that a shard's entries up to `index` are committed, if that is not recorded yet. The commit index is
+    /// normally saved with later entries, so it lags for the last ones. The log must hold the committed versions of
+    /// these entries.
     pub fn note_commit(&mut self, shard: ShardId, index: Index) -> Result<(), LogError> {
         let stream = &mut self.streams[shard.place()];
         let commit = index.min(stream.last.0);
@@ -246,7 +247,7 @@ impl DeltaLog {
         }
         stream.hard_state.commit = commit;
         let state = stream.hard_state;
-        self.turn_to(shard);
+        self.switch_shard(shard);
         self.put(Record::HardState(state), 0);
         self.write()
     }
@@ -254,60 +255,64 @@ impl DeltaLog {
     /// Makes everything appended so far durable.
     pub fn sync(&mut self) -> Result<(), LogError> {
         let synced = self.current.file.sync();
-        synced.map_err(LogError::of_segment(self.current.number))?;
+        synced.map_err(LogError::for_segment(self.current.number))?;
         self.current.synced = self.current.len;
         Ok(())
     }
 
-    /// Says in the log that everything so far was synced, if that is so and nothing said it yet. Need not be synced
-    /// itself: without it a broken end merely looks like one that was torn.
+    /// Appends a record stating that everything before it was synced, if that is true and not yet recorded. The record
+    /// itself need not be synced: without it, a corrupt tail is merely treated as torn.
     pub fn mark_synced(&mut self) -> Result<(), LogError> {
         if self.current.synced < self.current.len || self.current.marked == self.current.len {
             return Ok(());
         }
-        self.note_reach()?;
+        self.write_end_marker()?;
         self.put(Record::Synced, 0);
         self.write()?;
         self.current.marked = self.current.len;
         Ok(())
     }
 
-    /// Removes segments that hold only entries before `first`, or archives them; archived ones go when they hold only
-    /// entries up to `oldest`, the oldest restore point.
+    /// Removes or archives the segments that hold only entries before `first`. Also removes archived segments that hold
+    /// only entries up to `oldest`, the oldest restore point.
     pub fn remove_before(&mut self, first: Index, oldest: Index) -> Result<(), LogError> {
         self.release(ShardId::default(), first, oldest);
         self.remove_released()
     }
 
-    /// This shard does not need entries before `first` any more, nor archived ones up to `oldest`.
+    /// Declares that a shard no longer needs entries before `first`, or archived entries up to `oldest`.
     pub fn release(&mut self, shard: ShardId, first: Index, oldest: Index) {
         let stream = &mut self.streams[shard.place()];
         (stream.first, stream.oldest) = (first, oldest);
     }
 
-    /// A checkpoint of this shard has all entries up to this one.
+    /// Declares that a checkpoint covers a shard's entries up to `covered`.
     pub fn cover(&mut self, shard: ShardId, covered: Index) {
         self.streams[shard.place()].covered = covered;
     }
 
-    /// Removes or archives the segments that no shard needs any more. Where shards share the log, what one of them keeps for others
-    /// must not keep much of what the rest has written.
+    /// Removes or archives the segments that no shard needs. In a shared log, entries that one shard retains for its
+    /// followers can pin only a few segments.
     pub fn remove_released(&mut self) -> Result<(), LogError> {
         let streams = &self.streams;
         let mut segments = self.closed.len() as u64;
         let removed = segment::take_while(&mut self.closed, |closed| {
-            let crowded = streams.len() > 1 && segments > ROOM_FOR_OTHERS;
+            let crowded = streams.len() > 1 && segments > MAX_SEGMENTS_FOR_FOLLOWERS;
             segments -= 1;
-            closed.is_before(streams.iter().map(|stream| match crowded {
-                true => stream.first.max(stream.covered + 1),
-                false => stream.first,
+            closed.is_before(streams.iter().map(|stream| {
+                if crowded {
+                    stream.first.max(stream.covered + 1)
+                } else {
+                    stream.first
+                }
             }))
         });
         for segment in &removed {
             let file = name(segment.number);
-            match self.segments.archive {
-                true => self.disk.rename(&file, &archived_name(segment.number)),
-                false => self.disk.remove(&file),
+            if self.segments.archive {
+                self.disk.rename(&file, &archived_name(segment.number))
+            } else {
+                self.disk.remove(&file)
             }
             .map_err(LogError::of(&file))?;
         }
@@ -339,15 +344,16 @@ impl DeltaLog {
         self.streams.len() as u64
     }
 
-    /// Bytes of the segments that are complete.
+    /// Returns the approximate size of the completed segments.
     pub fn bytes(&self) -> u64 {
         self.closed.len() as u64 * self.segments.bytes
     }
 
-    /// The shards without whose next checkpoint the oldest segment can't go, where there are more segments than there should be.
-    /// A shard that is seldom written to would keep what the others have written since.
+    /// Returns the shards whose next checkpoint is needed to remove the oldest segment, if there are too many segments.
+    /// Otherwise a rarely written shard would pin everything that the others have written since.
     pub fn held_up_by(&self) -> Vec<ShardId> {
-        let is_shared = self.streams.len() > 1 && self.closed.len() as u64 > ROOM_FOR_OTHERS;
+        let is_shared =
+            self.streams.len() > 1 && self.closed.len() as u64 > MAX_SEGMENTS_FOR_FOLLOWERS;
         let Some(oldest) = self.closed.front().filter(|_| is_shared) else {
             return Vec::new();
         };
@@ -372,36 +378,36 @@ impl DeltaLog {
         let Segment { number, ends, .. } = std::mem::replace(&mut self.current, next);
         self.closed.push_back(Closed { number, ends });
         self.writing = ShardId::default();
-        self.note_reach()?;
+        self.write_end_marker()?;
         self.put_preamble();
         self.write()
     }
 
-    /// Notes how far the log is durable.
-    fn note_reach(&mut self) -> Result<(), LogError> {
-        self.note.write(Reach {
+    /// Records in the end marker how far the log is durable.
+    fn write_end_marker(&mut self) -> Result<(), LogError> {
+        self.end_marker.write(DurableEnd {
             segment: self.current.number,
             bytes: self.current.synced,
             entry: self.streams[self.writing.place()].last.0,
         })
     }
 
-    /// What the segments before this one would have told.
+    /// Writes the state that the earlier segments established.
     fn put_preamble(&mut self) {
-        for place in 0..self.streams.len() {
+        for shard_index in 0..self.streams.len() {
             let Stream {
                 hard_state,
                 last: (index, term),
                 ..
-            } = self.streams[place];
-            self.turn_to(ShardId(place as u16));
+            } = self.streams[shard_index];
+            self.switch_shard(ShardId(shard_index as u16));
             self.put(Record::HardState(hard_state), 0);
             self.put(Record::Base { index, term }, 0);
         }
     }
 
-    /// The records that follow are of this shard.
-    fn turn_to(&mut self, shard: ShardId) {
+    /// Starts writing records for the given shard.
+    fn switch_shard(&mut self, shard: ShardId) {
         if self.writing != shard {
             self.writing = shard;
             self.put(Record::Shard(shard), 0);
@@ -420,7 +426,7 @@ impl DeltaLog {
     fn write(&mut self) -> Result<(), LogError> {
         if !self.buffer.is_empty() {
             let written = self.current.file.write_at(self.current.len, &self.buffer);
-            written.map_err(LogError::of_segment(self.current.number))?;
+            written.map_err(LogError::for_segment(self.current.number))?;
             self.current.len += self.buffer.len() as u64;
             self.buffer.clear();
         }
@@ -428,33 +434,32 @@ impl DeltaLog {
     }
 }
 
-/// Writes the end of the last segment once more, as far as nothing proves that it was synced, and syncs it: only then may
-/// it be relied on.
+/// Rewrites and syncs the part of the last segment that is not known to be synced, so that it can be relied on.
 ///
-/// A process that was killed had written it, but perhaps not synced it. And where a sync had failed, another one would
-/// succeed without writing anything: the kernel takes pages whose writing failed for clean (Rebello et al., "Can
-/// Applications Recover from fsync Failures?", ATC 2020). Only the last segment can end so.
-fn write_again(disk: &dyn Disk, replayed: &Replayed) -> Result<(), LogError> {
+/// A killed process may have written it without syncing. A sync alone is not enough: after a failed sync the kernel
+/// marks the pages as clean, so the next one succeeds without writing anything (Rebello et al., "Can Applications
+/// Recover from fsync Failures?", ATC 2020). Only the last segment can have such a tail.
+fn rewrite_unsynced_tail(disk: &dyn Disk, replayed: &Replayed) -> Result<(), LogError> {
     let Some(&Closed { number, .. }) = replayed.segments.back() else {
         return Ok(());
     };
-    let failed = LogError::of_segment(number);
-    let doubtful = replayed.doubtful.clone();
+    let failed = LogError::for_segment(number);
+    let unsynced = replayed.unsynced.clone();
     let mut file = disk.open(&name(number)).map_err(failed)?;
     if !planted(Bug::FailedSyncTrusted) {
-        let mut piece = vec![0; (doubtful.end - doubtful.start).min(1 << 20) as usize];
-        for at in doubtful.clone().step_by(piece.len().max(1)) {
-            piece.truncate((doubtful.end - at) as usize);
-            file.read_at(at, &mut piece).map_err(failed)?;
-            file.write_at(at, &piece).map_err(failed)?;
+        let mut chunk = vec![0; (unsynced.end - unsynced.start).min(1 << 20) as usize];
+        for at in unsynced.clone().step_by(chunk.len().max(1)) {
+            chunk.truncate((unsynced.end - at) as usize);
+            file.read_at(at, &mut chunk).map_err(failed)?;
+            file.write_at(at, &chunk).map_err(failed)?;
         }
     }
     file.sync().map_err(failed)?;
     disk.sync_folder(FOLDER).map_err(failed)
 }
 
-/// Whether no segment is there, or only such as a crash left when the very first one was made. Every start makes a segment
-/// before older ones may go, so that is so in new folders only.
+/// Returns whether there are no segments, other than ones whose creation was interrupted by a crash. Every start
+/// creates a segment before removing older ones, so this should only hold for a new directory.
 pub fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
     let failed = LogError::of(FOLDER);
     let files = found(disk.list(FOLDER)).map_err(failed)?;

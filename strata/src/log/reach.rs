@@ -1,10 +1,11 @@
-//! Up to where the log was durable, noted beside it: a lost end looks like a log that ended there.
+//! The end marker: a separate file that records how far the log was durable. Without it, a lost tail would look like a
+//! shorter log.
 //!
 //! ```text
 //! "STRATEND" | version u32 | segment u64 | bytes u64 | entry u64 | crc32c u32
 //! ```
-//! All numbers are little-endian. The note is written in place and never waited for, when a segment begins and when
-//! the log comes to rest; so it may be behind the log, and is never ahead of it. One that a crash tore says nothing.
+//! All numbers are little-endian. The marker is overwritten in place, without a sync, when a segment starts and when
+//! the log becomes idle. It may therefore be behind the log, but is never ahead of it. A torn marker is ignored.
 
 use super::LogError;
 use crate::disk::{Disk, DiskFile, found, read_all};
@@ -12,24 +13,24 @@ use crate::types::Index;
 use bytes::{Buf, BufMut};
 use std::io;
 
-/// In the data folder.
+/// Name of the marker file in the data directory.
 pub const NAME: &str = "LOG-DURABLE";
 const MAGIC: &[u8; 8] = b"STRATEND";
 const VERSION: u32 = 1;
 const LEN: usize = 40;
 
-/// The log was durable up to here.
+/// A position up to which the log was durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reach {
+pub struct DurableEnd {
     pub segment: u64,
-    /// Of that segment.
+    /// Durable length of that segment.
     pub bytes: u64,
-    /// The last entry before it.
+    /// Index of the last entry before that position.
     pub entry: Index,
 }
 
-impl Reach {
-    /// Reads the note; `None`: there is none, or a crash tore it.
+impl DurableEnd {
+    /// Reads the marker. Returns `None` if it is missing or torn.
     pub fn read(disk: &dyn Disk) -> Result<Option<Self>, LogError> {
         let bytes = found(read_all(disk, NAME)).map_err(LogError::of(NAME))?;
         Ok(bytes.and_then(|bytes| Self::decode(bytes.first_chunk()?)))
@@ -38,9 +39,9 @@ impl Reach {
     fn decode(bytes: &[u8; LEN]) -> Option<Self> {
         let (content, mut crc) = bytes.split_at(LEN - 4);
         let mut rest = content.strip_prefix(MAGIC)?;
-        let sound = crc32c::crc32c(content) == crc.get_u32_le();
-        // A note of another version is of no use here, and of no harm.
-        (sound && rest.get_u32_le() == VERSION).then(|| Self {
+        let valid = crc32c::crc32c(content) == crc.get_u32_le();
+        // A marker with a different version is safely ignored.
+        (valid && rest.get_u32_le() == VERSION).then(|| Self {
             segment: rest.get_u64_le(),
             bytes: rest.get_u64_le(),
             entry: rest.get_u64_le(),
@@ -58,13 +59,13 @@ impl Reach {
     }
 }
 
-/// The note, open for writing.
-pub struct Note {
+/// The marker file, open for writing.
+pub struct EndMarker {
     file: Box<dyn DiskFile>,
-    noted: Option<Reach>,
+    written_end: Option<DurableEnd>,
 }
 
-impl Note {
+impl EndMarker {
     pub fn open(disk: &dyn Disk) -> Result<Self, LogError> {
         let file = match disk.open(NAME) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => disk.create(NAME),
@@ -72,15 +73,15 @@ impl Note {
         };
         Ok(Self {
             file: file.map_err(LogError::of(NAME))?,
-            noted: None,
+            written_end: None,
         })
     }
 
-    pub fn write(&mut self, reach: Reach) -> Result<(), LogError> {
-        if self.noted != Some(reach) {
+    pub fn write(&mut self, reach: DurableEnd) -> Result<(), LogError> {
+        if self.written_end != Some(reach) {
             let written = self.file.write_at(0, &reach.encode());
             written.map_err(LogError::of(NAME))?;
-            self.noted = Some(reach);
+            self.written_end = Some(reach);
         }
         Ok(())
     }

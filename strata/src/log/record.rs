@@ -1,29 +1,29 @@
-//! The bytes of a segment.
+//! The on-disk format of a segment.
 //!
 //! ```text
 //! header   "STRATLOG" | version u32 | segment number u64 | crc32c u32
 //! record   payload length u32 | crc32c u32 | kind u8 | term u64 | index u64 | time u64 | synced u64 | payload
 //! ```
-//! All numbers are little-endian. A record's checksum starts from its segment's number, so that bytes of another
-//! segment are never taken for this one's. `time` is milliseconds since 1970, `synced` the length of the segment
-//! that was known to be durable when the record was written.
+//! All numbers are little-endian. A record's checksum is seeded with its segment's number, so data from another segment
+//! is never accepted. `time` is the Unix time in milliseconds. `synced` is the length of the segment that was known to
+//! be durable when the record was written.
 
 use crate::types::{Entry, EntryKind, HardState, Index, ServerId, ShardId, Term};
 use bytes::{Buf, BufMut};
 use std::sync::Arc;
 
-/// Of what is written. 2: commands may be additions and transactions. 3: sessions outlive their answers, and can be
-/// registered.
+/// The format version that is written. Version 2 added the add and transaction commands. Version 3 added registered
+/// sessions, and sessions that outlive their cached responses.
 pub const VERSION: u32 = 3;
-/// Of a log with several shards. 5: global snapshots cut it.
+/// The format version of a log with several shards. Version 5 added global snapshots.
 pub const SHARDED_VERSION: u32 = 5;
 const OLDEST_SHARDED_VERSION: u32 = 4;
-/// The oldest version that is read. Whatever it holds means the same in the later ones.
+/// The oldest readable version. Its records have the same meaning in all later versions.
 pub const OLDEST_VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"STRATLOG";
 pub const HEADER_LEN: usize = 24;
 pub const RECORD_LEN: usize = 41;
-/// A longer payload is not believed.
+/// Maximum payload length. A longer one is treated as corrupt.
 const MAX_PAYLOAD: usize = 64 << 20;
 
 pub struct Header {
@@ -45,24 +45,24 @@ pub enum HeaderError {
 pub enum Record {
     Entry(Entry),
     HardState(HardState),
-    /// The log starts anew after this index: an installed image took the place of what was before.
+    /// The log restarts after this index, because an installed snapshot replaced the earlier entries.
     Mark {
         index: Index,
         term: Term,
     },
-    /// What precedes the segment's first entry.
+    /// The position before the segment's first entry.
     Base {
         index: Index,
         term: Term,
     },
-    /// Nothing but the proof that what stands before it was synced.
+    /// An empty record that only proves that the preceding data was synced.
     Synced,
-    /// What follows belongs to this shard, up to the next record of this kind or the end of the segment. A segment begins with
-    /// the first shard.
+    /// The following records belong to this shard, up to the next such record or the end of the segment. A segment
+    /// starts with the first shard.
     Shard(ShardId),
 }
 
-/// A record with what was written around it.
+/// A record with its framing fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Framed {
     pub record: Record,
@@ -75,9 +75,10 @@ pub struct Framed {
 impl Header {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
-        let version = match self.sharded {
-            true => SHARDED_VERSION,
-            false => VERSION,
+        let version = if self.sharded {
+            SHARDED_VERSION
+        } else {
+            VERSION
         };
         out.put_u32_le(version);
         out.put_u64_le(self.number);
@@ -128,7 +129,7 @@ impl Record {
         out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
     }
 
-    /// The record at the start of `bytes`, if there is a sound one.
+    /// Decodes the record at the start of `bytes`, if it is valid.
     pub fn decode(segment: u64, bytes: &[u8]) -> Option<Framed> {
         let mut head = bytes.get(..RECORD_LEN)?;
         let (payload_len, crc) = (head.get_u32_le() as usize, head.get_u32_le());
@@ -159,7 +160,7 @@ impl Record {
             kind => Record::Entry(Entry {
                 term,
                 index,
-                kind: EntryKind::of_code(kind)?,
+                kind: EntryKind::from_code(kind)?,
                 data: Arc::from(payload),
             }),
         };
@@ -172,7 +173,7 @@ impl Record {
     }
 }
 
-/// Over everything but the checksum itself, started from the segment's number.
+/// Computes the checksum of a record, excluding the checksum field and seeded with the segment's number.
 fn checksum(segment: u64, whole: &[u8]) -> u32 {
     let crc = crc32c::crc32c(&segment.to_le_bytes());
     let crc = crc32c::crc32c_append(crc, &whole[..4]);

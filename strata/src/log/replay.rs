@@ -1,6 +1,6 @@
-//! Reading the log back: segments are decoded in parallel and put together in order.
+//! Log replay. Segments are decoded in parallel and combined in order.
 
-use super::reach::Reach;
+use super::reach::DurableEnd;
 use super::record::{Framed, HEADER_LEN, Header, Record};
 use super::segment::Closed;
 use super::{FOLDER, LogError};
@@ -11,26 +11,26 @@ use crate::types::{ClusterId, Entry, EntryKind, HardState, Index, Membership, Sh
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-/// What a log holds, of one shard.
+/// The contents of the log for one shard.
 #[derive(Debug, Default)]
 pub struct Replayed {
     pub hard_state: HardState,
-    /// What precedes the first entry; a term of 0 is not known.
+    /// The position before the first entry. Term 0 means unknown.
     pub base: (Index, Term),
-    /// Without gaps.
+    /// Consecutive entries.
     pub entries: Vec<Entry>,
-    /// When each of them was written, in milliseconds since 1970.
+    /// The Unix time in milliseconds at which each entry was written.
     pub times: Vec<u64>,
-    /// Bytes that were cut off as a torn tail.
+    /// Bytes discarded as a torn tail.
     pub torn_bytes: u64,
-    /// What shows that the end of the log is gone, though it had been durable.
+    /// Set if the log's tail is missing although it had been durable.
     pub lost: Option<LogError>,
-    /// Oldest first.
+    /// The segments, oldest first.
     pub(super) segments: VecDeque<Closed>,
     pub(super) last_number: u64,
-    /// What of the last segment is not known to have been synced: from where to where.
-    pub(super) doubtful: Range<u64>,
-    /// The first segment's base was read.
+    /// The byte range of the last segment that is not known to have been synced.
+    pub(super) unsynced: Range<u64>,
+    /// Whether the first segment's base record has been read.
     begun: bool,
 }
 
@@ -50,15 +50,15 @@ struct Decoded {
 }
 
 impl Decoded {
-    /// Where the last sound record ends.
+    /// Returns the offset at which the last valid record ends.
     fn end(&self) -> u64 {
         self.torn_at.unwrap_or(self.len) as u64
     }
 
-    /// Up to where its own records say that it was synced.
+    /// Returns the offset up to which the segment's own records prove that it was synced.
     fn synced(&self) -> u64 {
-        let said = self.records.iter().map(|(_, framed)| framed.synced);
-        said.max().unwrap_or(0)
+        let claims = self.records.iter().map(|(_, framed)| framed.synced);
+        claims.max().unwrap_or(0)
     }
 
     fn cluster(&self) -> Option<ClusterId> {
@@ -73,33 +73,33 @@ impl Decoded {
     }
 }
 
-/// What a segment holds, for people.
+/// A summary of a segment, for display.
 #[derive(Clone, Debug)]
 pub struct SegmentInfo {
     pub name: String,
     pub bytes: u64,
     pub records: u64,
-    /// The lowest and highest entry index of the first shard; `None`: no entries.
+    /// The lowest and highest entry index of the first shard, if it has entries here.
     pub entries: Option<(Index, Index)>,
-    /// The same of each shard that has entries in it.
+    /// The lowest and highest entry index of each shard that has entries here.
     pub of_shards: BTreeMap<ShardId, (Index, Index)>,
-    /// What the newest of them calls the cluster, if one does.
+    /// The cluster ID in the segment's newest membership entry that has one.
     pub cluster: Option<ClusterId>,
     pub torn_bytes: u64,
 }
 
-/// The segment files of these folders, in order of their numbers, which must be without gap.
+/// Lists the segment files in these directories in order. Fails if their numbers have a gap.
 fn files(disk: &dyn Disk, folders: &[&str]) -> Result<Vec<File>, LogError> {
     let mut files = Vec::new();
-    for folder in folders {
-        let names = disk.list(folder).map_err(LogError::of(folder))?;
+    for directory in folders {
+        let names = disk.list(directory).map_err(LogError::of(directory))?;
         for file in names {
             let number = file
                 .strip_suffix(".seg")
                 .and_then(|number| number.parse::<u64>().ok())
                 .ok_or_else(|| corrupt(&file, 0, "not the name of a segment"))?;
             files.push(File {
-                name: format!("{folder}/{file}"),
+                name: format!("{directory}/{file}"),
                 number,
             });
         }
@@ -114,12 +114,13 @@ fn files(disk: &dyn Disk, folders: &[&str]) -> Result<Vec<File>, LogError> {
     Ok(files)
 }
 
-/// Reads the log of these folders, which has one shard.
+/// Replays a single-shard log from these directories.
 pub fn replay(disk: &dyn Disk, folders: &[&str], threads: usize) -> Result<Replayed, LogError> {
     replay_shards(disk, folders, 1, threads).map(|mut shards| shards.swap_remove(0))
 }
 
-/// Reads the log of these folders: what it has of each shard. What concerns the log as a whole is said with the first.
+/// Replays the log in these directories and returns each shard's contents. Information about the log as a whole is
+/// returned with the first shard.
 pub fn replay_shards(
     disk: &dyn Disk,
     folders: &[&str],
@@ -127,9 +128,9 @@ pub fn replay_shards(
     threads: usize,
 ) -> Result<Vec<Replayed>, LogError> {
     let files = files(disk, folders)?;
-    let reach = Reach::read(disk)?.filter(|_| folders.contains(&FOLDER));
+    let reach = DurableEnd::read(disk)?.filter(|_| folders.contains(&FOLDER));
     let mut all: Vec<Replayed> = (0..shards).map(|_| Replayed::default()).collect();
-    // The last segment that ended in a broken record, and where.
+    // The last segment that ended in an invalid record, and that record's offset.
     let mut broken: Option<(&str, usize)> = None;
     let decoded = in_parallel(&files, threads, |file| decode(disk, file))?;
     for (file, decoded) in files.iter().zip(decoded) {
@@ -140,11 +141,14 @@ pub fn replay_shards(
                 all[0].lost = Some(lost(&file.name, Some(decoded.end()), reach));
             }
         }
-        all[0].doubtful = proved.min(decoded.end())..decoded.end();
+        all[0].unsynced = proved.min(decoded.end())..decoded.end();
         let (number, mut ends) = (file.number, vec![0; shards]);
         for (at, shard, framed) in of_shards(decoded.records) {
             let Some(replayed) = all.get_mut(shard.place()) else {
-                let what = format!("it has a shard {}, and {shards} are expected", shard.0);
+                let what = format!(
+                    "it has records of shard {}, but the shard count is {shards}",
+                    shard.0
+                );
                 return Err(corrupt(&file.name, at as u64, &what));
             };
             if let Record::Entry(entry) = &framed.record {
@@ -156,7 +160,7 @@ pub fn replay_shards(
             })?;
         }
         if let Some(at) = decoded.torn_at {
-            // A crash tore the tail; what follows in later segments was written after the recovery from it.
+            // A crash tore the tail. Any later segments were written after recovering from that crash.
             all[0].torn_bytes += (decoded.len - at) as u64;
             broken = Some((&file.name, at));
         }
@@ -169,7 +173,7 @@ pub fn replay_shards(
     Ok(all)
 }
 
-/// The records of a segment with the shards that they belong to.
+/// Pairs each record of a segment with its shard.
 fn of_shards(records: Vec<(usize, Framed)>) -> impl Iterator<Item = (usize, ShardId, Framed)> {
     let mut writing = ShardId::default();
     records.into_iter().filter_map(move |(at, framed)| {
@@ -181,9 +185,9 @@ fn of_shards(records: Vec<(usize, Framed)>) -> impl Iterator<Item = (usize, Shar
     })
 }
 
-/// A log that ends here had gone on.
-fn lost(file: &str, found: Option<u64>, reach: Reach) -> LogError {
-    let Reach { bytes, entry, .. } = reach;
+/// Returns the error for a log that ends before its end marker.
+fn lost(file: &str, found: Option<u64>, reach: DurableEnd) -> LogError {
+    let DurableEnd { bytes, entry, .. } = reach;
     LogError::Lost {
         file: file.to_owned(),
         found,
@@ -192,28 +196,30 @@ fn lost(file: &str, found: Option<u64>, reach: Reach) -> LogError {
     }
 }
 
-/// The segments of a folder, oldest first.
+/// Returns the segments in a directory with each shard's last index, oldest first.
 pub(super) fn ends(
     disk: &dyn Disk,
-    folder: &str,
+    directory: &str,
     shards: usize,
 ) -> Result<VecDeque<Closed>, LogError> {
-    let files = files(disk, &[folder])?;
-    let infos = inspect(disk, folder)?;
-    let end = |info: &SegmentInfo, place: usize| {
-        let entries = info.of_shards.get(&ShardId(place as u16));
+    let files = files(disk, &[directory])?;
+    let infos = inspect(disk, directory)?;
+    let end = |info: &SegmentInfo, shard_index: usize| {
+        let entries = info.of_shards.get(&ShardId(shard_index as u16));
         entries.map_or(0, |(_, last)| *last)
     };
     let segments = files.iter().zip(infos).map(|(file, info)| Closed {
         number: file.number,
-        ends: (0..shards).map(|place| end(&info, place)).collect(),
+        ends: (0..shards)
+            .map(|shard_index| end(&info, shard_index))
+            .collect(),
     });
     Ok(segments.collect())
 }
 
-/// What each segment of a folder holds; an error names the first that is corrupt.
-pub fn inspect(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError> {
-    let files = files(disk, &[folder])?;
+/// Summarizes each segment in a directory. Fails at the first corrupt one.
+pub fn inspect(disk: &dyn Disk, directory: &str) -> Result<Vec<SegmentInfo>, LogError> {
+    let files = files(disk, &[directory])?;
     let mut infos = Vec::new();
     for file in &files {
         let decoded = decode(disk, file)?;
@@ -248,8 +254,8 @@ fn decode(disk: &dyn Disk, file: &File) -> Result<Decoded, LogError> {
     };
     match Header::decode(&bytes) {
         Ok(header) if header.number == file.number => {}
-        // The header is synced before anything follows it: a crash came first, perhaps long ago. If there had been
-        // entries, the next segment would know.
+        // The header is synced before anything is written after it, so a crash interrupted the segment's creation,
+        // possibly long ago. If it had held entries, the next segment's base record would reveal the gap.
         _ if bytes.len() <= HEADER_LEN => {
             decoded.torn_at = Some(0);
             return Ok(decoded);
@@ -289,7 +295,7 @@ impl Replayed {
                 if !std::mem::replace(&mut self.begun, true) {
                     self.base = (index, term);
                 } else {
-                    // The segment was begun by a recovery or a roll: it continues exactly here.
+                    // A later segment, started by a recovery or a rotation, continues exactly from its base.
                     let last = self.base.0 + self.entries.len() as u64;
                     if last < index {
                         return Err(format!(
@@ -310,10 +316,10 @@ impl Replayed {
                 self.truncate(entry.index);
                 let next = self.base.0 + self.entries.len() as u64 + 1;
                 if entry.index > next {
-                    return Err(format!("entry {} where {next} belongs", entry.index));
+                    return Err(format!("found entry {}, expected {next}", entry.index));
                 }
                 if entry.index < next {
-                    // It replaces what a removed segment held.
+                    // This entry overwrites one from a removed segment.
                     self.base = (entry.index - 1, 0);
                 }
                 self.entries.push(entry);
@@ -341,7 +347,7 @@ impl Replayed {
     }
 }
 
-/// Whether a sound record behind the broken one at `broken` says that it had been synced.
+/// Returns whether a later valid record proves that the invalid record at offset `broken` had been synced.
 fn proves_synced(number: u64, bytes: &[u8], broken: usize) -> bool {
     (broken + 1..bytes.len()).any(|at| {
         Record::decode(number, &bytes[at..]).is_some_and(|later| later.synced > broken as u64)

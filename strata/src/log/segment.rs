@@ -1,4 +1,4 @@
-//! The files of the log: the one that is written to, and what is known of those that are not any more.
+//! Log segments: the open segment, and the metadata of completed ones.
 
 use super::record::Header;
 use super::{FOLDER, LogError, name};
@@ -6,37 +6,37 @@ use crate::disk::{Disk, DiskFile};
 use crate::types::Index;
 use std::collections::VecDeque;
 
-/// The segment that is written to.
+/// The segment that is being written.
 pub struct Segment {
     pub number: u64,
     pub file: Box<dyn DiskFile>,
     pub len: u64,
     pub synced: u64,
-    /// Its length after the last proof of a sync.
+    /// The segment's length after its last `Synced` record.
     pub marked: u64,
-    /// The highest entry index of each shard in it; 0: it has none.
+    /// The highest entry index of each shard in this segment, or 0 if the shard has none.
     pub ends: Vec<Index>,
     /// When its first record was written.
     pub since_ms: Option<u64>,
 }
 
-/// One that is not written to any more.
+/// A completed segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closed {
     pub number: u64,
-    /// As in [`Segment`].
+    /// See [`Segment::ends`].
     pub ends: Vec<Index>,
 }
 
 impl Segment {
     pub fn create(disk: &dyn Disk, number: u64, shards: usize) -> Result<Self, LogError> {
-        let failed = LogError::of_segment(number);
+        let failed = LogError::for_segment(number);
         let mut file = disk.create(&name(number)).map_err(failed)?;
         let sharded = shards > 1;
         let header = Header { number, sharded }.encode();
         file.write_at(0, &header).map_err(failed)?;
-        // The header and the name are durable before anything else is in the segment, so a segment with
-        // content and without a header is corrupt and not merely torn.
+        // The header and the directory entry are made durable before anything else is written, so a segment with
+        // records but no header is corrupt rather than torn.
         file.sync().map_err(failed)?;
         disk.sync_folder(FOLDER).map_err(failed)?;
         let len = header.len() as u64;
@@ -53,7 +53,7 @@ impl Segment {
 }
 
 impl Closed {
-    /// Whether all its entries come before these, by shard.
+    /// Returns whether each shard's entries all precede that shard's index in `firsts`.
     pub fn is_before(&self, mut firsts: impl Iterator<Item = Index>) -> bool {
         self.ends.iter().all(|end| {
             let first = firsts.next().unwrap_or(0);
@@ -62,7 +62,7 @@ impl Closed {
     }
 }
 
-/// Takes segments from the front as long as this holds for them.
+/// Removes and returns segments from the front while `holds` is true for them.
 pub fn take_while(
     segments: &mut VecDeque<Closed>,
     mut holds: impl FnMut(&Closed) -> bool,

@@ -1,4 +1,4 @@
-//! One log for several shards.
+//! Tests of a log that is shared by several shards.
 
 use super::tests::{entry, state};
 use super::*;
@@ -13,7 +13,7 @@ fn open(disk: &SimDisk) -> (DeltaLog, Vec<Replayed>) {
 }
 
 fn append(log: &mut DeltaLog, shard: u16, index: Index) -> Result<(), LogError> {
-    // Terms tell the shards apart.
+    // Each shard uses a different term, so that its entries are recognizable.
     let term = Term::from(shard) + 1;
     log.append_to(ShardId(shard), None, &[entry(index, term)], state(term), 0)
 }
@@ -29,7 +29,7 @@ fn expect(replayed: &[Replayed], shard: u16, indices: impl Iterator<Item = Index
 }
 
 #[test]
-fn each_shard_gets_back_its_own_over_many_segments() {
+fn each_shard_replays_its_own_entries_across_segments() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     for index in 1..=20 {
@@ -54,7 +54,7 @@ fn each_shard_gets_back_its_own_over_many_segments() {
 }
 
 #[test]
-fn a_segment_goes_when_no_shard_needs_it_and_who_holds_it_up_is_known() {
+fn a_segment_is_removed_when_no_shard_needs_it_and_blocking_shards_are_reported() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     append(&mut log, 0, 1).unwrap();
@@ -78,15 +78,15 @@ fn a_segment_goes_when_no_shard_needs_it_and_who_holds_it_up_is_known() {
     let second = &replayed[1];
     assert!((2..=30).contains(&second.entries[0].index));
     assert_eq!(second.entries.last(), Some(&entry(40, 2)));
-    // What went is known by what precedes the rest.
+    // The base records the last entry that was removed.
     assert_eq!(replayed[0].base, (1, 1));
 
-    // What is in checkpoints and kept for followers has some room, and not more.
+    // Entries that are checkpointed and retained only for followers can pin a limited number of segments.
     assert_eq!(log.held_up_by(), [ShardId(1)]);
     log.cover(ShardId(1), 40);
     assert_eq!(log.held_up_by(), []);
     log.remove_released().unwrap();
-    assert_eq!(log.count() as u64, ROOM_FOR_OTHERS + 1);
+    assert_eq!(log.count() as u64, MAX_SEGMENTS_FOR_FOLLOWERS + 1);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced_of_any_shard() {
             }
             Ok(())
         };
-        // The error is the crash that the test asked for.
+        // The only error is the injected crash.
         let _ = run();
         synced
     };
@@ -134,9 +134,9 @@ fn a_log_with_more_shards_than_are_expected_is_refused() {
     append(&mut log, 2, 1).unwrap();
     log.sync().unwrap();
     let error = DeltaLog::open(Arc::new(disk.clone()), Segments::of(512), 1).err();
-    let error = error.expect("there are three").to_string();
+    let error = error.expect("the log has three shards").to_string();
     assert!(
-        error.contains("it has a shard 1, and 1 are expected"),
+        error.contains("it has records of shard 1, but the shard count is 1"),
         "{error}"
     );
 }

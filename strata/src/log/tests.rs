@@ -26,7 +26,7 @@ fn open(disk: &SimDisk) -> (DeltaLog, Replayed) {
 }
 
 #[test]
-fn what_was_synced_comes_back_over_many_segments() {
+fn synced_entries_are_replayed_across_segments() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     for index in 1..=50 {
@@ -57,7 +57,7 @@ fn a_replaced_suffix_stays_replaced() {
 }
 
 #[test]
-fn a_mark_starts_the_log_anew() {
+fn a_mark_restarts_the_log() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     log.append(None, &[entry(1, 1), entry(2, 1)], state(1), 0)
@@ -101,7 +101,7 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced() {
             }
             Ok(())
         };
-        // The error is the crash that the test asked for.
+        // The only error is the injected crash.
         let _ = run();
         synced
     };
@@ -130,7 +130,7 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced() {
 }
 
 #[test]
-fn a_flipped_bit_in_what_is_proved_synced_is_an_error_with_its_place() {
+fn a_flipped_bit_in_synced_data_is_an_error_naming_the_file() {
     let whole = SimDisk::new();
     let (mut log, _) = DeltaLog::open(Arc::new(whole.clone()), Segments::of(1 << 20), 1).unwrap();
     for index in 1..=10 {
@@ -142,7 +142,7 @@ fn a_flipped_bit_in_what_is_proved_synced_is_an_error_with_its_place() {
     let file = name(log.current.number);
     let mut rng = CrashRng::seed_from_u64(1);
     for _ in 0..50 {
-        // The last batch too: the mark behind it proves that it was synced.
+        // This includes the last batch, because the record after it proves that it was synced.
         let offset = rng.next_u64() % last;
         assert!(whole.corrupt(&file, offset));
         let error = DeltaLog::open(Arc::new(whole.clone()), Segments::of(1 << 20), 1)
@@ -157,13 +157,13 @@ fn a_flipped_bit_in_what_is_proved_synced_is_an_error_with_its_place() {
 }
 
 #[test]
-fn a_suffix_that_replaced_entries_of_removed_segments_is_all_that_is_left_of_them() {
+fn overwritten_entries_stay_overwritten_after_their_segments_are_removed() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     for index in 1..=40 {
         log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
     }
-    // A new leader replaces everything from 20 on, which older segments hold; then these go.
+    // A new leader overwrites the entries from 20 on, which are in older segments. Those segments are then removed.
     for index in 20..=60 {
         log.append(None, &[entry(index, 2)], state(2), 0).unwrap();
     }
@@ -204,7 +204,7 @@ fn segments_end_at_an_age_and_are_archived_until_no_restore_point_needs_them() {
     assert_eq!(disk.list(ARCHIVE).unwrap().len(), 1);
 }
 
-/// The header of a segment of another version, with what a program of that version would have summed up.
+/// Rewrites a segment's header with a different version and a matching checksum.
 fn rewrite_version(disk: &SimDisk, file: &str, version: u32) {
     let opened = disk.open(file).unwrap();
     let mut bytes = vec![0; opened.length().unwrap() as usize];
@@ -216,7 +216,7 @@ fn rewrite_version(disk: &SimDisk, file: &str, version: u32) {
 }
 
 #[test]
-fn a_segment_of_the_version_before_is_read_and_a_later_one_is_refused_by_name() {
+fn an_older_segment_version_is_read_and_a_newer_one_is_rejected() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     log.append(None, &[entry(1, 1)], state(1), 0).unwrap();
@@ -226,7 +226,7 @@ fn a_segment_of_the_version_before_is_read_and_a_later_one_is_refused_by_name() 
     rewrite_version(&disk, &file, record::OLDEST_VERSION);
     let (log, replayed) = open(&disk);
     assert_eq!(replayed.entries, [entry(1, 1)]);
-    // What is written now goes to a segment of its own, of the newest version.
+    // New records go to a new segment with the current version.
     assert_ne!(name(log.current.number), file);
     drop(log);
     rewrite_version(&disk, &file, record::SHARDED_VERSION + 1);
@@ -238,7 +238,7 @@ fn a_segment_of_the_version_before_is_read_and_a_later_one_is_refused_by_name() 
 }
 
 #[test]
-fn what_a_failed_sync_left_in_memory_is_written_again_before_it_counts() {
+fn data_of_a_failed_sync_is_rewritten_at_startup() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     log.append(None, &[entry(1, 1)], state(1), 0).unwrap();
@@ -262,7 +262,7 @@ fn shorten(disk: &SimDisk, file: &str, len: u64) {
 }
 
 #[test]
-fn an_end_that_was_cut_off_after_the_log_had_come_to_rest_is_missed() {
+fn a_tail_truncated_after_the_log_became_idle_is_detected() {
     let disk = SimDisk::new();
     let (mut log, _) = DeltaLog::open(Arc::new(disk.clone()), Segments::of(1 << 20), 1).unwrap();
     for index in 1..=3 {
@@ -277,7 +277,7 @@ fn an_end_that_was_cut_off_after_the_log_had_come_to_rest_is_missed() {
         shorten(&cut, &file, len);
         let error = DeltaLog::open(Arc::new(cut), Segments::of(512), 1).err();
         let error = error.expect("the end is missing").to_string();
-        assert!(error.contains("gone on to entry 3"), "{len}: {error}");
+        assert!(error.contains("reached entry 3"), "{len}: {error}");
     }
     let cut = disk.fork();
     shorten(&cut, &file, whole);

@@ -1,14 +1,15 @@
-//! What shards tell each other, by messages from one state to another.
+//! Exactly-once messages between the state machines of shards, and consistent global snapshots.
 //!
-//! Each pair of shards has a channel in either direction. A message gets a number in the outbox of its sender, which is part of
-//! the sender's state, and leaves when the entry that wrote it is committed. The receiver takes messages in order, by
-//! entries of its own log, and keeps the number of the last one: what is offered again changes nothing. When the sender
-//! learns of that number, by an entry again, it forgets what was taken. [`crate::replica`] carries the messages.
+//! Each pair of shards has a channel in each direction. A message is numbered and stored in the sender's outbox, which
+//! is part of its state, and is sent once the entry that wrote it is committed. The receiver takes messages in order
+//! through entries in its own log, and records the last number, so duplicates have no effect. The sender learns that
+//! number through another entry and then removes the delivered messages. [`crate::replica`] transports the messages.
 //!
-//! A global snapshot is an entry in the log of each shard that its state fits together with those of the others ([`Cut`]).
-//! Whatever a shard tells another one carries the number of the newest snapshot that it has passed, and who hears of a newer
-//! one passes it first (Lai and Yang 1987). So no shard has taken, before its cut, what was sent after the sender's, nor
-//! forgotten what was taken after the receiver's: every message under way is in the outbox of its sender.
+//! A global snapshot is a position in each shard's log ([`Cut`]) such that the states at those positions are mutually
+//! consistent. Every message carries the number of the newest snapshot that its sender has passed, and a receiver
+//! passes a newer snapshot before processing the message (Lai and Yang 1987). So before its own cut, no shard has taken
+//! a message sent after the sender's cut, or removed one that was taken after the receiver's cut. Every message in
+//! flight is therefore in its sender's outbox.
 
 use super::command::Input;
 use super::{Applied, Machine, Refusal, stored, transaction};
@@ -17,13 +18,13 @@ use crate::types::{Index, ShardId};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Messages that one entry takes, at the most: it must not hold up the others.
+/// Maximum number of messages that one entry takes, so that it does not delay other entries.
 pub const MOST_TAKEN: usize = 256;
 
-/// What one shard tells another.
+/// A message from one shard to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// An amount that is on its way from a key of the sender to one of the receiver.
+    /// An amount in transit from a key of the sender to a key of the receiver.
     Credit {
         from: String,
         to: String,
@@ -31,10 +32,10 @@ pub enum Message {
     },
 }
 
-/// What a shard writes into its log on behalf of its channels. No client can.
+/// An internal channel operation in a shard's log. Clients cannot submit these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChannelOp {
-    /// Messages of this shard, the first of which has this number.
+    /// Takes messages from the shard `from`, numbered from `first`.
     Take {
         from: ShardId,
         first: u64,
@@ -42,19 +43,19 @@ pub enum ChannelOp {
         /// The newest snapshot that the sender had passed.
         snapshot: u64,
     },
-    /// That shard has taken all that were sent to it up to this one.
+    /// Shard `by` has taken all messages sent to it up to `up_to`.
     Taken {
         by: ShardId,
         up_to: u64,
-        /// The newest snapshot that it had passed then.
+        /// The newest snapshot that it had passed by then.
         snapshot: u64,
     },
-    /// The global snapshot of this number cuts the log here.
+    /// The marker of the global snapshot with this number.
     Snapshot(u64),
 }
 
 impl ChannelOp {
-    /// The newest global snapshot that it tells of; 0: none.
+    /// Returns the number of the global snapshot that this operation carries, or 0 if there is none.
     pub fn snapshot(&self) -> u64 {
         match self {
             ChannelOp::Take { snapshot, .. } | ChannelOp::Taken { snapshot, .. } => *snapshot,
@@ -66,20 +67,20 @@ impl ChannelOp {
 /// Where a global snapshot cuts the log of a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cut {
-    /// Its number; 0: there was none yet.
+    /// The snapshot's number, or 0 if there has been none.
     pub snapshot: u64,
-    /// The last entry that belongs to it.
+    /// The last entry that the snapshot includes.
     pub index: Index,
 }
 
-/// The last numbers of the two channels between this shard and another one.
+/// The numbers of the last messages sent to and taken from another shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Numbers {
     pub sent: u64,
     pub taken: u64,
 }
 
-/// Which messages are in the outbox for each shard, from the first to the last; known without looking into the pages.
+/// The first and last message number in the outbox for each shard. Cached, so that the pages need not be read.
 pub(super) type Outbox = BTreeMap<ShardId, (u64, u64)>;
 
 impl Machine {
@@ -88,26 +89,26 @@ impl Machine {
         self.cut
     }
 
-    /// The last message that was taken from a shard.
+    /// Returns the number of the last message taken from a shard.
     pub fn taken_from(&self, shard: ShardId) -> u64 {
         self.numbers(shard).taken
     }
 
-    /// The shards that have not taken all that was sent to them, each with the first and the last of the messages.
+    /// Returns each shard with undelivered messages, and the first and last number of those messages.
     pub fn outbox(&self) -> impl Iterator<Item = (ShardId, u64, u64)> + '_ {
         let outbox = self.outbox.iter();
         outbox.map(|(shard, (first, last))| (*shard, *first, *last))
     }
 
-    /// What was sent to a shard, from this number on.
-    pub fn messages(&self, shard: ShardId, first: u64, most: usize) -> Vec<Message> {
+    /// Returns up to `limit` messages in the outbox for `shard`, starting at number `first`.
+    pub fn messages(&self, shard: ShardId, first: u64, limit: usize) -> Vec<Message> {
         let mut messages = Vec::new();
         self.pages
             .scan(&stored::message(shard, first), |key, value| {
-                if messages.len() >= most || !stored::is_message_to(key, shard) {
+                if messages.len() >= limit || !stored::is_message_to(key, shard) {
                     return ControlFlow::Break(());
                 }
-                // What this program wrote, it reads.
+                // Decoding cannot fail, because this program encoded the value.
                 messages.extend(stored::read_message(&mut Input(value)).ok());
                 ControlFlow::Continue(())
             });
@@ -116,13 +117,13 @@ impl Machine {
 
     fn numbers(&self, shard: ShardId) -> Numbers {
         let stored = self.pages.get(&stored::channel(shard));
-        let numbers = stored.and_then(|bytes| stored::two_from(bytes).ok());
+        let numbers = stored.and_then(|bytes| stored::decode_pair(bytes).ok());
         let (sent, taken) = numbers.unwrap_or_default();
         Numbers { sent, taken }
     }
 
     fn keep_numbers(&mut self, index: Index, shard: ShardId, numbers: Numbers) {
-        let bytes = stored::two(numbers.sent, numbers.taken);
+        let bytes = stored::encode_pair(numbers.sent, numbers.taken);
         self.pages.put(index, &stored::channel(shard), &bytes);
     }
 
@@ -149,7 +150,7 @@ impl Machine {
                 snapshot,
                 index: index_before,
             };
-            let cut = stored::two(snapshot, index_before);
+            let cut = stored::encode_pair(snapshot, index_before);
             self.pages.put(index, stored::CUT, &cut);
         }
         match op {
@@ -162,13 +163,13 @@ impl Machine {
             } => {
                 let mut numbers = self.numbers(*from);
                 for (number, message) in (*first..).zip(messages) {
-                    // Before it: taken already. After it: one is missing, which will be offered again.
+                    // Skip duplicates, and messages after a gap. The latter will be offered again.
                     let again = number <= numbers.taken && planted(Bug::MessageTakenTwice);
                     if number == numbers.taken + 1 || again {
                         numbers.taken = number.max(numbers.taken);
                         self.keep_numbers(index, *from, numbers);
                         self.receive(index, *from, message);
-                        // What came of it may have gone out by the same two channels.
+                        // Receiving may have sent a message back, which changes the numbers.
                         numbers = self.numbers(*from);
                     }
                 }
@@ -180,9 +181,10 @@ impl Machine {
                 for number in first..=last.min(*up_to) {
                     self.pages.remove(index, &stored::message(*by, number));
                 }
-                match *up_to < last {
-                    true => self.outbox.insert(*by, (first.max(up_to + 1), last)),
-                    false => self.outbox.remove(by),
+                if *up_to < last {
+                    self.outbox.insert(*by, (first.max(up_to + 1), last))
+                } else {
+                    self.outbox.remove(by)
                 };
             }
         }
@@ -192,8 +194,8 @@ impl Machine {
         let Message::Credit { from, to, amount } = message;
         match transaction::sum(self.get(to).as_deref(), *amount) {
             Ok(sum) => self.set(index, to, sum.to_string().as_bytes()),
-            // It goes back to where it came from. If that key holds no number either, it returns to a key that was overwritten
-            // since, as what it had held was.
+            // Return the amount to its source. If that key does not hold a number either, it was overwritten in the
+            // meantime, and the amount is dropped like the rest of its balance.
             Err(_) if !from.is_empty() => {
                 let back = Message::Credit {
                     from: String::new(),
@@ -206,8 +208,8 @@ impl Machine {
         }
     }
 
-    /// What is left where an amount would be taken from now.
-    pub(super) fn foresee_transfer(&self, index: Index, from: &str, amount: i64) -> Applied {
+    /// Returns the result of withdrawing `amount` from a key, without applying it.
+    pub(super) fn evaluate_transfer(&self, index: Index, from: &str, amount: i64) -> Applied {
         let left = amount.checked_neg().ok_or(Refusal::Overflow);
         let left = left.and_then(|taken| transaction::sum(self.get(from).as_deref(), taken));
         match left {
@@ -229,10 +231,10 @@ mod tests {
     const SHARDS: u16 = 3;
     const START: i64 = 100;
 
-    /// Shards whose logs and channels this test plays.
+    /// A set of shards whose logs and channels the test drives.
     struct Bank {
         machines: Vec<Machine>,
-        /// By the number of a global snapshot: the state of each shard at its cut.
+        /// The state of each shard at its cut, by global snapshot number.
         snapshots: BTreeMap<u64, Vec<Option<Machine>>>,
     }
 
@@ -261,7 +263,7 @@ mod tests {
                 session: None,
                 op,
             };
-            // As it comes out of the log.
+            // Round-trip the command through its log encoding.
             let command = Command::decode(&command.encode()).unwrap();
             let before = machine.clone();
             let applied = machine.apply(machine.applied() + 1, &command);
@@ -287,8 +289,8 @@ mod tests {
             )
         }
 
-        /// Offers what is in an outbox, from a message on that may have been taken, or may be too early.
-        fn offer(&mut self, from: u16, to: u16, skip: u64, most: usize) {
+        /// Offers messages from an outbox. The first may be a duplicate or come after a gap.
+        fn offer(&mut self, from: u16, to: u16, skip: u64, limit: usize) {
             let sender = &self.machines[usize::from(from)];
             let waiting = sender.outbox().find(|(shard, ..)| *shard == ShardId(to));
             let Some((_, first, _)) = waiting else { return };
@@ -296,13 +298,13 @@ mod tests {
             let take = ChannelOp::Take {
                 from: ShardId(from),
                 first,
-                messages: sender.messages(ShardId(to), first, most),
+                messages: sender.messages(ShardId(to), first, limit),
                 snapshot: sender.cut().snapshot,
             };
             self.apply(to, KvOp::Channel(take));
         }
 
-        fn tell(&mut self, from: u16, to: u16) {
+        fn acknowledge(&mut self, from: u16, to: u16) {
             let receiver = &self.machines[usize::from(to)];
             let taken = ChannelOp::Taken {
                 by: ShardId(to),
@@ -323,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn money_is_conserved_whatever_is_offered_twice_late_or_in_part() {
+    fn money_is_conserved_under_duplicate_late_and_partial_offers() {
         for seed in 0..20 {
             let mut rng = Pcg64Mcg::seed_from_u64(seed);
             let mut draw = |below: u64| (rng.next_u64() % below) as u16;
@@ -334,9 +336,9 @@ mod tests {
                 match draw(6) {
                     0 | 1 => _ = bank.transfer(from, to, 1 + i64::from(draw(40))),
                     2 | 3 => bank.offer(from, to, draw(3).into(), 1 + usize::from(draw(4))),
-                    4 => bank.tell(from, to),
+                    4 => bank.acknowledge(from, to),
                     _ => {
-                        // A restart from a checkpoint.
+                        // Simulate a restart from a checkpoint.
                         let machine = &mut bank.machines[usize::from(from)];
                         *machine = Machine::from_capture(machine.capture()).unwrap();
                     }
@@ -346,7 +348,7 @@ mod tests {
                 for from in 0..SHARDS {
                     for to in 0..SHARDS {
                         bank.offer(from, to, 0, MOST_TAKEN);
-                        bank.tell(from, to);
+                        bank.acknowledge(from, to);
                     }
                 }
             }
@@ -358,25 +360,25 @@ mod tests {
         }
     }
 
-    /// What all hold together, with what is under way.
+    /// Returns the sum of all balances and all amounts in flight.
     fn total(machines: &[Machine]) -> i64 {
         let shards = (0..SHARDS).map(ShardId);
         let held = shards.clone().map(|shard| {
             let held = machines[shard.place()].get(&account(shard.0));
             held.map_or(0, |held| held.parse().unwrap())
         });
-        let under_way = shards.map(|from| {
+        let in_flight = shards.map(|from| {
             let sender = &machines[from.place()];
             let waiting = sender.outbox().map(|(to, first, _)| {
                 let taken = machines[to.place()].taken_from(from);
-                assert!(taken + 1 >= first, "forgotten before it was taken");
+                assert!(taken + 1 >= first, "removed before it was taken");
                 let messages = sender.messages(to, first.max(taken + 1), usize::MAX);
                 let amounts = messages.iter().map(|Message::Credit { amount, .. }| amount);
                 amounts.sum::<i64>()
             });
             waiting.sum::<i64>()
         });
-        held.sum::<i64>() + under_way.sum::<i64>()
+        held.sum::<i64>() + in_flight.sum::<i64>()
     }
 
     #[test]
@@ -393,9 +395,10 @@ mod tests {
                 match draw(12) {
                     0..5 => _ = bank.transfer(from, to, 1 + i64::from(draw(40))),
                     5..8 => bank.offer(from, to, draw(2).into(), 1 + usize::from(draw(4))),
-                    8..11 => bank.tell(from, to),
+                    8..11 => bank.acknowledge(from, to),
                     _ => {
-                        // One shard begins it; whoever hears of it goes on, or is told late, or when it has heard.
+                        // One shard starts a snapshot. The others learn of it from messages, or from a marker that may
+                        // be late or redundant.
                         number += u64::from(draw(3) == 0);
                         bank.apply(from, KvOp::Channel(ChannelOp::Snapshot(number)));
                     }
@@ -414,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn an_amount_that_can_not_arrive_returns_and_more_than_there_is_does_not_leave() {
+    fn an_undeliverable_amount_is_returned_and_overdrafts_are_rejected() {
         let mut bank = Bank::new();
         assert_eq!(
             bank.transfer(0, 1, START + 1),
@@ -431,8 +434,8 @@ mod tests {
         assert_eq!(bank.machines[0].outbox().count(), 1);
         bank.offer(0, 1, 0, 10);
         bank.offer(1, 0, 0, 10);
-        bank.tell(0, 1);
-        bank.tell(1, 0);
+        bank.acknowledge(0, 1);
+        bank.acknowledge(1, 0);
         assert_eq!(bank.balance(0), START);
         assert_eq!(bank.machines[1].get("account1").as_deref(), Some("closed"));
     }

@@ -1,8 +1,8 @@
-//! Commands as they stand in the log.
+//! The encoding of commands in the log.
 //!
-//! A byte for each part that may be absent, numbers little-endian, text as length and UTF-8. The format is part of
-//! the log's and the image's: change it only together with their versions. Adding a kind of operation changes it, as
-//! a program that does not know the kind must refuse the file and not the entry.
+//! Optional parts have a presence byte, numbers are little-endian, and text is a length followed by UTF-8. This
+//! encoding is part of the log and checkpoint formats, so change it only together with their versions. That includes
+//! adding an operation: a program that does not know it must reject the whole file rather than one entry.
 //!
 //! ```text
 //! origin     0, or 1 | server u64 | boot u64 | sequence u64
@@ -21,10 +21,10 @@ use crate::api::{ClientId, Condition, KvOp, Session, Step, Transaction};
 use crate::types::{ServerId, ShardId};
 use bytes::{Buf, BufMut};
 
-/// A write of a client.
+/// A client's write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// Who proposed it, so that it is applied once and answered there.
+    /// The server that proposed the command, used to deduplicate it and to respond to the client.
     pub origin: Option<Origin>,
     pub session: Option<Session>,
     pub op: KvOp,
@@ -33,9 +33,9 @@ pub struct Command {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
     pub server: ServerId,
-    /// Grows with every start of the server.
+    /// Increases with every start of the server.
     pub boot: u64,
-    /// Counts from 1 within a boot.
+    /// Starts at 1 for each boot.
     pub sequence: u64,
 }
 
@@ -44,8 +44,8 @@ pub struct Origin {
 pub struct CommandError(pub(super) &'static str);
 
 impl Command {
-    /// The session that another shard opened, if this tells of it: it is registered under its own number.
-    pub(super) fn introduces(&self) -> Option<u64> {
+    /// Returns the session ID if this command registers a session that another shard opened.
+    pub(super) fn registered_session(&self) -> Option<u64> {
         let Session { client, sequence } = self.session?;
         match (&self.op, client, sequence) {
             (KvOp::Register, ClientId::Registered(number), 0) => Some(number),
@@ -111,16 +111,16 @@ impl Command {
     }
 }
 
-/// A write that changes one key whatever that holds, and whose answer no session remembers; read where it stands.
-pub(super) struct Plain<'a> {
+/// A blind write of one key without a session, borrowed from the encoded command.
+pub(super) struct BlindWrite<'a> {
     pub origin: Option<Origin>,
     pub key: &'a str,
-    /// `None`: the key is deleted.
+    /// The new value, or `None` to delete the key.
     pub value: Option<&'a str>,
 }
 
-impl<'a> Plain<'a> {
-    /// `None`: it is another command, which is still to be read.
+impl<'a> BlindWrite<'a> {
+    /// Decodes a blind write. Returns `None` for any other command, which needs a full decode.
     pub fn read(bytes: &'a [u8]) -> Result<Option<Self>, CommandError> {
         let mut input = Input(bytes);
         let origin = read_origin(&mut input)?;
@@ -138,9 +138,10 @@ impl<'a> Plain<'a> {
             2 => (input.str()?, None),
             _ => return Ok(None),
         };
-        match input.0.is_empty() {
-            true => Ok(Some(Self { origin, key, value })),
-            false => Err(CommandError("bytes left over")),
+        if input.0.is_empty() {
+            Ok(Some(Self { origin, key, value }))
+        } else {
+            Err(CommandError("bytes left over"))
         }
     }
 }
@@ -186,7 +187,7 @@ fn put_op(out: &mut Vec<u8>, op: &KvOp) {
             }
             put_count(out, transaction.steps.len());
             for step in &transaction.steps {
-                // A step has the form of the operation of the same name.
+                // A step is encoded like the operation of the same name.
                 put_op(out, &step.clone().into());
             }
         }
@@ -285,7 +286,7 @@ fn read_op(input: &mut Input<'_>) -> Result<KvOp, CommandError> {
             amount: input.u64()?.cast_signed(),
             shard: read_shard(input)?,
         },
-        // 9 and 10 are of logs from before there were global snapshots.
+        // Kinds 9 and 10 appear in logs that predate global snapshots.
         kind @ (9 | 11) => KvOp::Channel(ChannelOp::Take {
             snapshot: if kind == 11 { input.u64()? } else { 0 },
             from: read_shard(input)?,
@@ -323,7 +324,7 @@ fn read_condition(input: &mut Input<'_>) -> Result<Condition, CommandError> {
 }
 
 fn read_step(input: &mut Input<'_>) -> Result<Step, CommandError> {
-    // A transaction within a transaction would make this call itself as deep as the bytes say.
+    // Reject nested transactions before decoding them, since they would allow unbounded recursion.
     if matches!(input.0.first(), Some(3 | 6)) {
         return Err(CommandError("unknown step"));
     }
@@ -353,29 +354,29 @@ pub(super) fn put_option(out: &mut Vec<u8>, text: Option<&str>) {
     }
 }
 
-const CUT: CommandError = CommandError("ends too early");
+const TRUNCATED: CommandError = CommandError("ends too early");
 
-/// Reads what the functions above wrote.
+/// A decoder for the encodings above.
 pub(super) struct Input<'a>(pub &'a [u8]);
 
 impl<'a> Input<'a> {
     fn take(&mut self, bytes: usize) -> Result<&'a [u8], CommandError> {
-        let (taken, rest) = self.0.split_at_checked(bytes).ok_or(CUT)?;
+        let (taken, rest) = self.0.split_at_checked(bytes).ok_or(TRUNCATED)?;
         self.0 = rest;
         Ok(taken)
     }
 
     pub fn u8(&mut self) -> Result<u8, CommandError> {
-        self.0.try_get_u8().map_err(|_| CUT)
+        self.0.try_get_u8().map_err(|_| TRUNCATED)
     }
 
     pub fn u64(&mut self) -> Result<u64, CommandError> {
-        self.0.try_get_u64_le().map_err(|_| CUT)
+        self.0.try_get_u64_le().map_err(|_| TRUNCATED)
     }
 
-    /// How many things follow.
+    /// Reads an element count.
     pub fn count(&mut self) -> Result<u32, CommandError> {
-        self.0.try_get_u32_le().map_err(|_| CUT)
+        self.0.try_get_u32_le().map_err(|_| TRUNCATED)
     }
 
     pub fn list<T>(
@@ -389,7 +390,7 @@ impl<'a> Input<'a> {
         self.str().map(str::to_owned)
     }
 
-    /// The same where it stands.
+    /// Reads text without copying it.
     fn str(&mut self) -> Result<&'a str, CommandError> {
         let len = self.count()?;
         std::str::from_utf8(self.take(len as usize)?).map_err(|_| CommandError("text is not UTF-8"))
@@ -413,7 +414,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_survives_a_round_trip_and_no_cut_one_is_accepted() {
+    fn every_command_round_trips_and_truncated_ones_are_rejected() {
         let ops = [
             KvOp::Get { key: "k".into() },
             KvOp::Put {
@@ -494,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn what_channels_wrote_before_there_were_global_snapshots_is_read() {
+    fn channel_operations_from_before_global_snapshots_are_decoded() {
         let taken = |kind: u8, numbers: &[u64]| {
             let mut bytes = vec![0, 0, kind];
             for number in numbers {
@@ -514,9 +515,9 @@ mod tests {
     }
 
     #[test]
-    fn a_step_that_is_no_step_is_refused_before_it_is_read() {
+    fn nested_transactions_are_rejected_before_decoding() {
         let mut bytes = vec![0, 0];
-        // Transactions within one another, ten thousand deep.
+        // Transactions nested ten thousand deep.
         for _ in 0..10_000 {
             bytes.extend_from_slice(&[6, 0, 0, 0, 0, 1, 0, 0, 0]);
         }

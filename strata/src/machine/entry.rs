@@ -1,4 +1,4 @@
-//! One entry of the log, whatever it holds, becomes the state.
+//! Applies a log entry of any kind to the state machine.
 
 use super::{Applied, Command, Machine};
 use crate::types::{EntryKind, Index, Membership};
@@ -18,11 +18,11 @@ impl ReplayError {
     }
 }
 
-/// What an entry was, for those who answer clients or tell others.
+/// The result of applying an entry, for callers that respond to clients or notify other components.
 #[derive(Debug)]
 pub enum EntryOutcome {
     Nothing,
-    /// The members changed.
+    /// The membership changed.
     Members,
     Command(Command, Applied),
 }

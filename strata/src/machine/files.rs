@@ -1,4 +1,4 @@
-//! What of the state is in files: parts that are still to be loaded, with the changes that wait for them, and cold pages.
+//! The state machine's interface to lazy loading, deferred changes and page eviction.
 
 use super::Machine;
 use crate::pages::PageSource;
@@ -6,14 +6,14 @@ use crate::types::Index;
 use std::sync::Arc;
 
 impl Machine {
-    /// Whether changes wait for parts that are not loaded yet. A capture would have to load them.
+    /// Returns whether changes are deferred until their parts are loaded. A capture would have to load those parts.
     pub fn has_waiting(&self) -> bool {
         self.pages.has_waiting()
     }
 
-    /// Takes in changes whose parts were loaded meanwhile, of so many parts at the most.
-    pub fn take_in(&mut self, most: usize) {
-        self.pages.take_in(most);
+    /// Applies the deferred changes of up to `max_parts` parts that have been loaded.
+    pub fn take_in(&mut self, max_parts: usize) {
+        self.pages.take_in(max_parts);
         self.count_late();
     }
 
@@ -22,7 +22,7 @@ impl Machine {
         self.count_late();
     }
 
-    /// From now on these files have the state as it was after entry `index`.
+    /// Declares that `files` hold the state as of entry `index`.
     pub fn is_in(&mut self, files: Arc<dyn PageSource>, index: Index) {
         self.pages.are_in(files, index);
     }
@@ -32,20 +32,21 @@ impl Machine {
         self.pages.bytes_in_memory()
     }
 
-    /// Lets pages go that are more than so many bytes, if files have them: a few of those that were not used lately.
-    pub fn keep_within(&mut self, bytes: u64, most: usize) {
-        self.pages.keep_within(bytes, most);
+    /// Evicts pages that are on disk and were not used recently, aiming for `bytes` in memory. Examines at most
+    /// `max_subtrees`.
+    pub fn keep_within(&mut self, bytes: u64, max_subtrees: usize) {
+        self.pages.keep_within(bytes, max_subtrees);
     }
 
-    /// So many more keys of clients are there, with so many bytes in the pages.
+    /// Adjusts the totals by a number of user keys and the bytes of their stored keys and values.
     pub(super) fn count(&mut self, keys: i64, content: i64) {
         let totals = &mut self.totals;
         totals.keys = totals.keys.saturating_add_signed(keys);
-        // Without what the pages put before each key.
+        // Exclude the one-byte prefix of each stored key.
         totals.bytes = totals.bytes.saturating_add_signed(content - keys);
     }
 
-    /// Counts what changes that had waited did.
+    /// Adds the effect of deferred changes to the totals.
     pub(super) fn count_late(&mut self) {
         let late = self.pages.take_late();
         if (late.keys, late.content) != (0, 0) {

@@ -1,9 +1,8 @@
-//! The key-value state machine: what the committed log computes.
+//! The replicated key-value state machine.
 //!
-//! Deterministic: every server that applied the same entries holds the same content. Everything that decides an
-//! answer (keys, client sessions, the origins of commands, who the members are) is in the pages
-//! ([`crate::pages`]) and travels with every image and every increment. The first byte of a key in the pages tells
-//! what it is; see [`stored`].
+//! It is deterministic: servers that applied the same entries hold the same contents. Everything that affects a
+//! response (keys, client sessions, command origins and the membership) is stored in the pages ([`crate::pages`]), so
+//! it is included in every snapshot and checkpoint. The first byte of a stored key identifies its kind; see [`stored`].
 
 mod channels;
 mod command;
@@ -30,61 +29,61 @@ use session::Origins;
 use std::borrow::Cow;
 use std::ops::ControlFlow;
 
-#[deprecated(note = "it is called EntryOutcome")]
+#[deprecated(note = "renamed to EntryOutcome")]
 pub type Outcome = EntryOutcome;
 
-/// What applying a command gave.
+/// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// It took effect at this index.
+    /// The command took effect at this index.
     Done { index: Index },
-    /// An addition took effect and made this of it.
+    /// An addition took effect, with `sum` as the new value.
     Sum { index: Index, sum: i64 },
-    /// A transaction took effect; by step, what it gave.
+    /// A transaction took effect. `given` holds the result of each step.
     Steps {
         index: Index,
         given: Vec<Option<String>>,
     },
-    /// The condition at this place of a transaction did not hold; nothing changed.
+    /// The transaction's condition at this position did not hold. Nothing changed.
     Unmet { condition: u32 },
-    /// Nothing changed, as what the keys hold does not allow it.
+    /// The stored values do not allow the operation. Nothing changed.
     Refused { step: Option<u32>, why: Refusal },
-    /// A cas found another value; nothing changed.
+    /// A compare-and-set found a different value. Nothing changed.
     Mismatch { found: Option<String> },
-    /// The command had been applied before, was overtaken, or may have been applied before: nothing changed.
+    /// The command was superseded, or was or may have been applied before. Nothing changed.
     Duplicate,
 }
 
-/// Why what a key holds does not allow an operation.
+/// The reason why a stored value does not allow an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("the key holds no decimal number of 64 bits")]
+    #[error("the value is not a 64-bit decimal integer")]
     NotANumber,
-    #[error("the sum is no number of 64 bits")]
+    #[error("the sum overflows a 64-bit integer")]
     Overflow,
     #[error("the value would have more than {MAX_STORED} bytes")]
     TooLong,
-    #[error("the values that are read have more bytes than an answer may have")]
+    #[error("the values read exceed the maximum response size")]
     AnswerTooLong,
 }
 
-/// The state.
+/// The state machine.
 #[derive(Clone, Debug, Default)]
 pub struct Machine {
     applied: Index,
     pages: Pages,
-    /// What the pages say of origins, with what happened since the last capture.
+    /// The origins stored in the pages, plus the changes since the last capture.
     origins: Origins,
-    /// What the pages hold for other shards.
+    /// A cached summary of the outbox in the pages.
     outbox: channels::Outbox,
-    /// What the pages say of the newest global snapshot.
+    /// A cached copy of the newest global snapshot's cut.
     cut: Cut,
     totals: Totals,
-    /// Nothing was applied since the last capture: it may hold any page.
+    /// Whether nothing was applied since the last capture, which may therefore share every page.
     captured: bool,
 }
 
-/// Kept beside the pages while they change, in them when captured.
+/// Counters that are kept in memory and written to the pages for each capture.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Totals {
     keys: u64,
@@ -92,7 +91,7 @@ struct Totals {
     sessions: session::Totals,
 }
 
-/// A state at one index that later changes do not touch.
+/// An immutable view of the state at one index.
 #[derive(Clone, Debug)]
 pub struct Capture {
     pub applied: Index,
@@ -125,7 +124,7 @@ impl Machine {
         self.pages.counters()
     }
 
-    /// The state as it is now, for reading while it goes on changing. Takes the same time for any size.
+    /// Returns a view of the current state that later changes do not affect. Takes constant time.
     pub fn capture(&mut self) -> Capture {
         self.settle();
         Capture {
@@ -136,13 +135,13 @@ impl Machine {
         }
     }
 
-    /// The pages changed after `base`, held as they are now; for strategies that hold nothing else.
+    /// Returns the pages changed after `base`, for checkpoint strategies that do not hold the whole state.
     pub fn capture_changed(&mut self, base: Index) -> Vec<Page> {
         self.settle();
         self.pages.changed_since(base, base == 0)
     }
 
-    /// Counts changed pages anew: a capture up to here is about to be kept.
+    /// Resets the count of changed pages, because a checkpoint of the current state is about to be written.
     pub fn mark_captured(&mut self) {
         self.pages.mark_captured(self.applied);
     }
@@ -152,8 +151,8 @@ impl Machine {
         Some(String::from_utf8_lossy(value))
     }
 
-    /// The keys of a scan with their values, in order, up to `bytes` of them but one at the least; and the first
-    /// key that was left out.
+    /// Returns the entries of a scan in key order, up to `bytes` in total but at least one, and the first key that was
+    /// left out.
     pub fn scan(&self, scan: &Scan, bytes: usize) -> (Vec<Entry>, Option<String>) {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let end = match &scan.to {
@@ -178,18 +177,18 @@ impl Machine {
         (found, next.flatten())
     }
 
-    /// Passes over an entry that holds no command.
+    /// Skips an entry that holds no command.
     pub fn skip(&mut self, index: Index) {
         self.applied = index;
     }
 
-    /// Applies a committed change of the members.
+    /// Applies a committed membership change.
     pub fn apply_members(&mut self, index: Index, members: &Membership) {
         self.applied = index;
         self.pages.put(index, stored::MEMBERS, &members.encode());
     }
 
-    /// The members as the state knows them; `None` before the first change.
+    /// Returns the last applied membership, if there is one.
     pub fn members(&self) -> Option<Membership> {
         postcard::from_bytes(self.pages.get(stored::MEMBERS)?).ok()
     }
@@ -204,12 +203,12 @@ impl Machine {
         {
             return Applied::Duplicate;
         }
-        if let Some(number) = command.introduces() {
-            self.introduce(index, number);
+        if let Some(number) = command.registered_session() {
+            self.register_session(index, number);
             return Applied::Done { index };
         }
         if let Some(session) = &command.session
-            && let Some(earlier) = self.answered(session)
+            && let Some(earlier) = self.cached_result(session)
         {
             return earlier;
         }
@@ -220,22 +219,24 @@ impl Machine {
         applied
     }
 
-    /// What was found to be wrong with a part of the state that was loaded late: then this machine is not to be used, and
-    /// nothing that came of it since the last look.
+    /// Returns the corruption found in a lazily loaded part of the state, if any. The machine must then be discarded,
+    /// along with all results since the previous check.
     pub fn broken(&self) -> Option<&Broken> {
         self.pages.broken()
     }
 
-    /// What a command gave that this state holds already: [`Applied::Duplicate`] where only its session could tell and
-    /// does not. `None`: it is still to be applied.
+    /// Returns the result of a command that this state already includes, or `None` if it has not been applied yet. The
+    /// result is [`Applied::Duplicate`] if no session has recorded it.
     pub fn recall(&self, command: &Command) -> Option<Applied> {
         self.origins.is_past(&command.origin?).then(|| {
-            let answer = command.session.and_then(|session| self.answered(&session));
-            answer.unwrap_or(Applied::Duplicate)
+            let result = command
+                .session
+                .and_then(|session| self.cached_result(&session));
+            result.unwrap_or(Applied::Duplicate)
         })
     }
 
-    /// What a command would give now, without applying it.
+    /// Returns the result that an operation would have now, without applying it.
     pub fn foresee(&self, index: Index, op: &KvOp) -> Applied {
         match op {
             KvOp::Cas { key, from, .. } => {
@@ -264,7 +265,7 @@ impl Machine {
                 }
             }
             KvOp::Txn(transaction) => self.attempt(index, transaction).0,
-            KvOp::Transfer { from, amount, .. } => self.foresee_transfer(index, from, *amount),
+            KvOp::Transfer { from, amount, .. } => self.evaluate_transfer(index, from, *amount),
             KvOp::Get { .. }
             | KvOp::Put { .. }
             | KvOp::Delete { .. }
@@ -294,8 +295,8 @@ impl Machine {
                 whole.extend_from_slice(value.as_bytes());
                 self.set(index, key, &whole);
             }
-            // The session has the number of this entry.
-            (Applied::Done { .. }, KvOp::Register) => self.introduce(index, index),
+            // The session's ID is the index of this entry.
+            (Applied::Done { .. }, KvOp::Register) => self.register_session(index, index),
             (Applied::Done { .. }, KvOp::Channel(op)) => self.apply_channel(index, op),
             (
                 Applied::Sum { sum, .. },
@@ -347,7 +348,7 @@ impl Machine {
     }
 }
 
-/// Equal if they hold the same content after the same index.
+/// Two machines are equal if they have the same contents and applied index.
 impl PartialEq for Machine {
     fn eq(&self, other: &Self) -> bool {
         let settled = |machine: &Machine| {
@@ -378,11 +379,11 @@ mod tests {
     fn a_capture_does_not_see_later_writes() {
         let mut machine = Machine::new();
         machine.apply(1, &put("a", "1"));
-        let image = machine.clone();
+        let snapshot = machine.clone();
         machine.apply(2, &put("a", "2"));
-        assert_eq!(image.get("a").as_deref(), Some("1"));
+        assert_eq!(snapshot.get("a").as_deref(), Some("1"));
         assert_eq!(machine.get("a").as_deref(), Some("2"));
-        assert_eq!((image.applied(), machine.applied()), (1, 2));
+        assert_eq!((snapshot.applied(), machine.applied()), (1, 2));
     }
 
     #[test]
@@ -412,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_session_request_is_answered_and_not_applied() {
+    fn a_repeated_session_request_returns_its_result_and_is_not_applied() {
         let mut machine = Machine::new();
         let append = Command {
             origin: None,

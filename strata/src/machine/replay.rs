@@ -1,11 +1,11 @@
-//! Many entries at once, as after a start, when nobody waits for what a command gives.
+//! Bulk replay of many entries whose results are not needed, as after a restart.
 //!
-//! Of several plain writes to one key only the last one matters, and those to different keys can be made in any order. So they
-//! wait, and are made together, page by page and on several threads. Whether a command was admitted before is decided in the order
-//! of the log; everything but plain writes is applied at its place, after what waits for the keys that it touches. Where a part of the
-//! state is still to be loaded, plain writes wait for that, too.
+//! Only the last blind write to a key matters, and writes to different keys commute. Blind writes are therefore
+//! buffered and then applied together, page by page and on several threads. Deduplication still happens in log order.
+//! Any other command is applied at its position, after the buffered writes to the keys that it touches. Blind writes to
+//! parts that are not loaded yet are deferred until they are.
 
-use super::command::Plain;
+use super::command::BlindWrite;
 use super::{ChannelOp, Command, EntryOutcome, Machine, ReplayError, stored};
 use crate::api::KvOp;
 use crate::bugs::{Bug, planted};
@@ -15,33 +15,33 @@ use crate::types::{Entry, EntryKind, Index};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// So many different keys wait at the most.
-const MOST_WAITING: usize = 1 << 17;
-/// Entries that are read ahead, by all threads; fewer than [`WORTH_A_THREAD`] by one.
-const AHEAD: usize = 1 << 15;
-const WORTH_A_THREAD: usize = 1 << 11;
+/// Maximum number of distinct keys with buffered writes.
+const MAX_BUFFERED_KEYS: usize = 1 << 17;
+/// Number of entries decoded ahead in parallel. Fewer than [`MIN_PARALLEL_BATCH`] are decoded on one thread.
+const READ_AHEAD: usize = 1 << 15;
+const MIN_PARALLEL_BATCH: usize = 1 << 11;
 
-/// What others want to know of entries that were applied.
+/// The effects of replayed entries that the caller must act on.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Told {
-    /// The members changed.
+    /// Whether the membership changed.
     pub members: bool,
     pub channels: Vec<ChannelOp>,
 }
 
-/// The last write to each key that was not made yet, by the key.
-type Waiting<'a> = HashMap<&'a str, (Index, Option<&'a str>), Hashes>;
+/// The last buffered write to each key.
+type Waiting<'a> = HashMap<&'a str, (Index, Option<&'a str>), SeededHasher>;
 
-/// Quick hashes from a seed of its own, so that nobody can choose keys which meet.
-struct Hashes(u64);
+/// A fast hasher with a random seed, so that clients cannot choose colliding keys.
+struct SeededHasher(u64);
 
-impl Default for Hashes {
+impl Default for SeededHasher {
     fn default() -> Self {
         Self(RandomState::new().hash_one(0))
     }
 }
 
-impl BuildHasher for Hashes {
+impl BuildHasher for SeededHasher {
     type Hasher = Self;
 
     fn build_hasher(&self) -> Self {
@@ -49,12 +49,12 @@ impl BuildHasher for Hashes {
     }
 }
 
-impl Hasher for Hashes {
+impl Hasher for SeededHasher {
     fn write(&mut self, bytes: &[u8]) {
         self.0 = xxhash_rust::xxh3::xxh3_64_with_seed(bytes, self.0);
     }
 
-    /// The end of a text, which says nothing where there is only one.
+    /// Ignores the string terminator, which is redundant when hashing a single string.
     fn write_u8(&mut self, _: u8) {}
 
     fn finish(&self) -> u64 {
@@ -62,18 +62,21 @@ impl Hasher for Hashes {
     }
 }
 
-fn read(entry: &Entry) -> Result<Option<Plain<'_>>, ReplayError> {
+fn read(entry: &Entry) -> Result<Option<BlindWrite<'_>>, ReplayError> {
     match entry.kind {
         EntryKind::Command => {
-            Plain::read(&entry.data).map_err(|error| ReplayError::of(entry.index, error))
+            BlindWrite::read(&entry.data).map_err(|error| ReplayError::of(entry.index, error))
         }
         EntryKind::Noop | EntryKind::Config => Ok(None),
     }
 }
 
-/// Reads commands where they stand, each thread its part of them: most of the time goes into fetching them from memory.
-fn read_ahead(entries: &[Entry], threads: usize) -> Result<Vec<Option<Plain<'_>>>, ReplayError> {
-    if threads < 2 || entries.len() < WORTH_A_THREAD {
+/// Decodes blind writes in place, in parallel, because most of the time is spent on memory loads.
+fn read_ahead(
+    entries: &[Entry],
+    threads: usize,
+) -> Result<Vec<Option<BlindWrite<'_>>>, ReplayError> {
+    if threads < 2 || entries.len() < MIN_PARALLEL_BATCH {
         return entries.iter().map(read).collect();
     }
     let parts: Vec<_> = entries.chunks(entries.len().div_ceil(threads)).collect();
@@ -84,56 +87,62 @@ fn read_ahead(entries: &[Entry], threads: usize) -> Result<Vec<Option<Plain<'_>>
 }
 
 impl Machine {
-    /// Applies entries that follow each other, on so many threads. Gives the same state as one after the other.
+    /// Applies consecutive entries on up to `threads` threads. The result is the same as applying them one by one.
     pub fn replay(&mut self, entries: &[Entry], threads: usize) -> Result<Told, ReplayError> {
-        let mut told = Told::default();
+        let mut summary = Told::default();
         let mut waiting = Waiting::default();
-        for entries in entries.chunks(AHEAD) {
+        for entries in entries.chunks(READ_AHEAD) {
             let read = read_ahead(entries, threads)?;
             for (entry, read) in entries.iter().zip(read) {
                 let index = entry.index;
 
                 if entry.kind != EntryKind::Command {
                     let outcome = self.apply_entry(index, entry.kind, &entry.data)?;
-                    told.members |= matches!(outcome, EntryOutcome::Members);
+                    summary.members |= matches!(outcome, EntryOutcome::Members);
                     continue;
                 }
-                if let Some(Plain { origin, key, value }) = read {
+                if let Some(BlindWrite { origin, key, value }) = read {
                     self.applied = index;
                     self.prepare_to_settle();
                     if origin.is_none_or(|origin| self.origins.admit(&origin)) {
                         waiting.insert(key, (index, value));
                     }
-                    if waiting.len() >= MOST_WAITING {
-                        self.make_all(&mut waiting, threads);
+                    if waiting.len() >= MAX_BUFFERED_KEYS {
+                        self.flush_all(&mut waiting, threads);
                     }
                 } else {
                     let command = Command::decode(&entry.data)
                         .map_err(|error| ReplayError::of(index, error))?;
-                    self.make_before(index, &command.op, &mut waiting, threads);
+                    self.flush_touched(index, &command.op, &mut waiting, threads);
                     self.apply(index, &command);
                     if let KvOp::Channel(op) = command.op {
-                        told.channels.push(op);
+                        summary.channels.push(op);
                     }
                 }
             }
         }
-        self.make_all(&mut waiting, threads);
+        self.flush_all(&mut waiting, threads);
         self.pages.hurry();
-        Ok(told)
+        Ok(summary)
     }
 
-    /// Makes what waits for the keys that an operation touches.
-    fn make_before(&mut self, index: Index, op: &KvOp, waiting: &mut Waiting<'_>, threads: usize) {
+    /// Applies the buffered writes to the keys that an operation touches.
+    fn flush_touched(
+        &mut self,
+        index: Index,
+        op: &KvOp,
+        waiting: &mut Waiting<'_>,
+        threads: usize,
+    ) {
         if planted(Bug::WritesWaitTooLong) {
             return;
         }
         // Messages may touch any key.
         if matches!(op, KvOp::Channel(_)) {
-            return self.make_all(waiting, threads);
+            return self.flush_all(waiting, threads);
         }
         for key in op.keys() {
-            // As of now: a page is never younger than its last change.
+            // Use the current index, because a page's LSN must never decrease.
             match waiting.remove(key) {
                 Some((_, Some(value))) => self.set(index, key, value.as_bytes()),
                 Some((_, None)) => self.remove(index, key),
@@ -142,10 +151,10 @@ impl Machine {
         }
     }
 
-    fn make_all(&mut self, waiting: &mut Waiting<'_>, threads: usize) {
+    fn flush_all(&mut self, waiting: &mut Waiting<'_>, threads: usize) {
         let mut writes: Vec<_> = waiting.drain().collect();
         writes.sort_unstable_by_key(|(key, _)| *key);
-        // The keys as the pages have them, in one piece.
+        // Build all stored keys in one buffer.
         let length: usize = writes.iter().map(|(key, _)| key.len() + 1).sum();
         let mut keys = Vec::with_capacity(length);
         for (key, _) in &writes {
@@ -177,7 +186,7 @@ mod tests {
     use rand::{RngExt, SeedableRng};
     use rand_pcg::Pcg64Mcg;
 
-    /// Commands of every kind over few keys; some come twice, as the network between servers may have it.
+    /// Generates commands of every kind over a few keys. Some are duplicated, as the network may do.
     fn log(seed: u64, entries: u64) -> Vec<Entry> {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut commands: Vec<Command> = Vec::new();
@@ -244,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn all_at_once_gives_the_same_state_as_one_by_one() {
+    fn bulk_replay_gives_the_same_state_as_applying_one_by_one() {
         for (seed, entries) in [
             (1, 10),
             (2, 100),
@@ -260,19 +269,19 @@ mod tests {
             one_by_one(&mut replayed, early);
             let base = replayed.capture();
             replayed.mark_captured();
-            let told = replayed.replay(late, 1 + seed as usize % 3).unwrap();
-            assert_eq!(told, Told::default());
+            let summary = replayed.replay(late, 1 + seed as usize % 3).unwrap();
+            assert_eq!(summary, Told::default());
             assert_eq!(
                 (replayed.keys(), replayed.bytes()),
                 (expected.keys(), expected.bytes())
             );
             assert_eq!(replayed, expected, "seed {seed}");
-            // It can be cut as any other: what changed since a capture is all that is needed besides.
+            // Change tracking still works: the earlier capture plus the changed pages give the current state.
             let changed = replayed.capture_changed(base.applied);
             let all = crate::pages::overlay::overlay(changed, base.pages.all());
             let rebuilt = crate::pages::Pages::build(all).unwrap();
             assert_eq!(rebuilt.sum(), replayed.capture().pages.sum(), "seed {seed}");
-            // And it goes on.
+            // The machine also keeps working after the replay.
             put_more(&mut replayed);
             put_more(&mut expected);
             assert_eq!(replayed, expected, "seed {seed}");

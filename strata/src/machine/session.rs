@@ -1,15 +1,16 @@
-//! Exactly-once: what was applied already.
+//! Deduplication of commands, for exactly-once semantics.
 //!
-//! Two things may be repeated. A *client* may repeat a request whose answer it did not get: its session remembers
-//! the last request and its answer. The *network between servers* may repeat a forwarded command: its origin (server,
-//! boot, sequence) is admitted once.
+//! Duplicates have two sources. A *client* may retry a request whose response it did not receive, so its session
+//! records the last request and its response. The *network between servers* may duplicate a forwarded command, so each
+//! origin (server, boot, sequence) is admitted only once.
 //!
-//! Sessions are forgotten in two steps, the one that was used longest ago first: the answer when [`MAX_SESSIONS`] others
-//! have one, the client when [`MAX_CLIENTS`] others are known. A request that may have been applied is never applied
-//! again, whether its answer is remembered or not. Of a client that is not known this can be said
-//! - always, if it is registered: the cluster gave it its number, so it had a past (Ongaro's thesis, 6.3);
-//! - of a number that the client chose, from its second request on: a new client begins with the first, unless its numbers
-//!   are higher than those of all who were forgotten.
+//! Sessions expire in two steps, least recently used first. The response is dropped when [`MAX_SESSIONS`] other
+//! sessions have one, and the client is dropped when [`MAX_CLIENTS`] others are known. A request that may have been
+//! applied is never applied again, even if its response is gone. A request from an unknown client is treated as a
+//! possible duplicate:
+//! - always, if the client is registered, because the cluster must have assigned its ID earlier (Ongaro's thesis, 6.3);
+//! - if the client chose its own ID and the sequence number is at least 2 and no higher than that of any expired
+//!   client. A new client starts at 1.
 
 use super::{Applied, Machine, stored};
 use crate::api::{ClientId, Session};
@@ -18,61 +19,60 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-/// Sessions whose last answer is remembered.
+/// Maximum number of sessions whose last response is kept.
 pub const MAX_SESSIONS: u64 = 10_000;
-/// Clients whose last request is remembered, with its answer or without.
+/// Maximum number of clients whose last sequence number is kept, with or without the response.
 pub const MAX_CLIENTS: u64 = 1_000_000;
-/// How far apart commands of one origin may overtake each other.
+/// Maximum reordering, in sequence numbers, among the commands of one origin.
 const ORIGIN_WINDOW: u64 = 16_384;
 
 /// The last request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Remembered {
+pub(super) struct SessionRecord {
     pub sequence: u64,
     pub used: Index,
-    pub answer: Applied,
+    pub result: Applied,
 }
 
-/// What is counted of sessions.
+/// Session counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub known: u64,
-    /// Those whose answer was forgotten, and the last use of the latest of them: all were used up to there, and the
-    /// others after it.
+    /// Number of sessions whose response was dropped. They are exactly those last used at or before `unanswered_to`.
     pub unanswered: u64,
     pub unanswered_to: Index,
-    /// The highest request number of a client that chose its number and was forgotten.
+    /// The highest sequence number of any expired client that chose its own ID.
     pub highest_forgotten: u64,
 }
 
 impl Machine {
-    fn remembered(&self, client: ClientId) -> Option<Remembered> {
-        // What this program wrote, it reads.
+    fn remembered(&self, client: ClientId) -> Option<SessionRecord> {
+        // Decoding cannot fail, because this program encoded the value.
         stored::remembered_from(self.pages.get(&stored::session(client))?).ok()
     }
 
-    /// The answer to a request that was applied before, or may have been; `None`: it is new.
-    pub(super) fn answered(&self, session: &Session) -> Option<Applied> {
+    /// Returns the response to a request that was or may have been applied before, or `None` if it is new.
+    pub(super) fn cached_result(&self, session: &Session) -> Option<Applied> {
         let Some(remembered) = self.remembered(session.client) else {
-            let had_a_past = match session.client {
+            let may_have_expired = match session.client {
                 ClientId::Registered(_) => true,
                 ClientId::Chosen(_) => {
                     (2..=self.totals.sessions.highest_forgotten).contains(&session.sequence)
                 }
                 ClientId::Forgettable(_) => false,
             };
-            return had_a_past.then_some(Applied::Duplicate);
+            return may_have_expired.then_some(Applied::Duplicate);
         };
         match remembered.sequence.cmp(&session.sequence) {
             Ordering::Less => None,
-            Ordering::Equal => Some(remembered.answer),
-            // The client has gone on: nobody can be waiting for it.
+            Ordering::Equal => Some(remembered.result),
+            // The client has moved on to a later request, so it is not waiting for this one.
             Ordering::Greater => Some(Applied::Duplicate),
         }
     }
 
-    /// Opens a session under a number that nobody else has.
-    pub(super) fn introduce(&mut self, index: Index, number: u64) {
+    /// Opens a session with a unique ID.
+    pub(super) fn register_session(&mut self, index: Index, number: u64) {
         let session = Session {
             client: ClientId::Registered(number),
             sequence: 0,
@@ -82,7 +82,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn remember(&mut self, session: Session, index: Index, answer: &Applied) {
+    pub(super) fn remember(&mut self, session: Session, index: Index, result: &Applied) {
         let client = session.client;
         match self.remembered(client) {
             Some(earlier) => {
@@ -96,10 +96,10 @@ impl Machine {
         self.put_session(
             index,
             client,
-            &Remembered {
+            &SessionRecord {
                 sequence: session.sequence,
                 used: index,
-                answer: answer.clone(),
+                result: result.clone(),
             },
         );
         self.pages.put(index, &stored::used(index, client), &[]);
@@ -113,24 +113,23 @@ impl Machine {
             return;
         }
         if known - unanswered > MAX_SESSIONS {
-            self.forget_answer(index);
+            self.expire_result(index);
         }
         if known > MAX_CLIENTS
-            && let Some(Remembered { sequence, .. }) = self.forget_client(index)
+            && let Some(SessionRecord { sequence, .. }) = self.forget_client(index)
         {
             let highest = &mut self.totals.sessions.highest_forgotten;
             *highest = sequence.max(*highest);
         }
     }
 
-    fn put_session(&mut self, index: Index, client: ClientId, remembered: &Remembered) {
+    fn put_session(&mut self, index: Index, client: ClientId, remembered: &SessionRecord) {
         let value = stored::remembered(remembered);
         self.pages.put(index, &stored::session(client), &value);
     }
 
-    /// Forgets the answer that is oldest. An entry that opened a session for a client that has one already was the last
-    /// use of both.
-    fn forget_answer(&mut self, index: Index) {
+    /// Drops the oldest response. Two sessions share the same last use if one of them registered the other.
+    fn expire_result(&mut self, index: Index) {
         let after = self.totals.sessions.unanswered_to + 1;
         let (mut clients, mut oldest) = (Vec::new(), None);
         self.pages.scan(
@@ -145,7 +144,7 @@ impl Machine {
         );
         for client in clients {
             if let Some(mut remembered) = self.remembered(client) {
-                remembered.answer = Applied::Duplicate;
+                remembered.result = Applied::Duplicate;
                 self.put_session(index, client, &remembered);
                 self.totals.sessions.unanswered += 1;
                 self.totals.sessions.unanswered_to = remembered.used;
@@ -153,8 +152,8 @@ impl Machine {
         }
     }
 
-    /// Forgets the client that was heard of longest ago; returns what was known of it if it chose its number.
-    fn forget_client(&mut self, index: Index) -> Option<Remembered> {
+    /// Expires the least recently used client. Returns its record if it chose its own ID.
+    fn forget_client(&mut self, index: Index) -> Option<SessionRecord> {
         let oldest = self.pages.scan(&stored::used_since(0), |key, _| {
             ControlFlow::Break(stored::used_from(key))
         });
@@ -173,21 +172,21 @@ impl Machine {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Origins {
     pub seen: BTreeMap<ServerId, Seen>,
-    /// Servers whose commands were admitted since the pages were told.
+    /// Servers whose commands were admitted since this state was last written to the pages.
     pub changed: BTreeSet<ServerId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Seen {
     pub boot: u64,
-    /// Everything up to here was admitted or is too old to be.
+    /// Every sequence number up to this one was admitted or is too old.
     pub floor: u64,
-    /// What was admitted after the floor.
+    /// The sequence numbers above the floor that were admitted.
     pub after: BTreeSet<u64>,
 }
 
 impl Origins {
-    /// Whether it would be refused, as it was admitted or comes too late.
+    /// Returns whether the origin would be rejected as a duplicate or as too old.
     pub fn is_past(&self, origin: &super::Origin) -> bool {
         self.seen.get(&origin.server).is_some_and(|seen| {
             let same_boot = origin.boot == seen.boot
@@ -196,7 +195,7 @@ impl Origins {
         })
     }
 
-    /// True for the first time; commands of an earlier boot come too late.
+    /// Admits an origin. Returns false for a duplicate, or for a command from an earlier boot.
     pub fn admit(&mut self, origin: &super::Origin) -> bool {
         self.changed.insert(origin.server);
         let seen = self.seen.entry(origin.server).or_default();
@@ -261,7 +260,7 @@ mod tests {
         assert!(origins.admit(&origin(3, 1)));
     }
 
-    /// What adding 1 to a number gives under a session, and what becomes of the number.
+    /// A machine with a counter that is incremented under sessions.
     struct Counter {
         machine: Machine,
         at: Index,
@@ -282,7 +281,7 @@ mod tests {
                 session,
                 op,
             };
-            // As it comes out of the log.
+            // Round-trip the command through its log encoding.
             let command = Command::decode(&command.encode()).unwrap();
             self.machine.apply(self.at, &command)
         }
@@ -299,7 +298,7 @@ mod tests {
             self.machine.get("n").unwrap().parse().unwrap()
         }
 
-        /// So many other clients write once each.
+        /// Makes `count` other clients write once each.
         fn others(&mut self, count: u64, client: impl Fn(u64) -> ClientId) {
             for other in 0..count {
                 let done = self.add(client((1 << 40) + other), 1);
@@ -307,7 +306,7 @@ mod tests {
             }
         }
 
-        /// So many new clients write once each while as many are known as may be: each takes the place of another.
+        /// Makes `count` new clients write while the client table is full, so that each evicts another.
         fn forget_clients(&mut self, count: u64) {
             let known = self.machine.totals.sessions.known;
             self.machine.totals.sessions.known = MAX_CLIENTS;
@@ -315,14 +314,14 @@ mod tests {
             self.machine.totals.sessions.known = known;
         }
 
-        /// The machine after a restart from its checkpoint.
+        /// Simulates a restart from a checkpoint.
         fn restart(&mut self) {
             self.machine = Machine::from_capture(self.machine.capture()).unwrap();
         }
     }
 
     #[test]
-    fn a_request_is_not_applied_again_when_its_answer_is_forgotten() {
+    fn a_request_is_not_applied_again_after_its_response_expires() {
         for sequence in [0, 1, 7] {
             let mut counter = Counter::new();
             let client = ClientId::Chosen(3);
@@ -335,7 +334,7 @@ mod tests {
             assert_eq!(counter.add(client, sequence), Applied::Duplicate);
             let sum = counter.sum();
             assert_eq!(sum as u64, MAX_SESSIONS + 1);
-            // It goes on where it was, and is answered again from then on.
+            // The client continues with its next request, whose response is cached again.
             let next = counter.add(client, sequence + 1);
             assert_eq!(counter.sum(), sum + 1);
             assert_eq!(counter.add(client, sequence + 1), next);
@@ -344,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registered_client_that_is_forgotten_is_not_taken_for_a_new_one() {
+    fn an_expired_registered_client_is_not_treated_as_new() {
         let mut counter = Counter::new();
         let register = |counter: &mut Counter| {
             let Applied::Done { index } = counter.apply(None, KvOp::Register) else {
@@ -352,11 +351,11 @@ mod tests {
             };
             ClientId::Registered(index)
         };
-        let (one, two) = (register(&mut counter), register(&mut counter));
-        assert_ne!(one, two);
+        let (one, encode_pair) = (register(&mut counter), register(&mut counter));
+        assert_ne!(one, encode_pair);
         let first = counter.add(one, 1);
         assert_eq!(counter.add(one, 1), first);
-        // A client that chose the same number is another one.
+        // A client that chose the same number as its ID is a different client.
         let ClientId::Registered(number) = one else {
             unreachable!("it was registered");
         };
@@ -368,7 +367,7 @@ mod tests {
         for sequence in [1, 2] {
             assert_eq!(counter.add(one, sequence), Applied::Duplicate);
         }
-        // Nobody was ever given this number.
+        // This ID was never assigned.
         assert_eq!(
             counter.add(ClientId::Registered(999), 1),
             Applied::Duplicate
@@ -377,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chosen_number_that_is_forgotten_is_new_only_where_it_may_be() {
+    fn an_expired_chosen_id_is_new_only_if_its_sequence_allows_it() {
         let mut counter = Counter::new();
         counter.add(ClientId::Chosen(1), 1);
         counter.add(ClientId::Chosen(2), 5);
@@ -392,14 +391,14 @@ mod tests {
             );
         }
         assert_eq!(counter.sum(), sum);
-        // Nobody who was forgotten had come so far; and a first request tells nothing of a past.
+        // No expired client had reached sequence 6, and sequence 1 always counts as new.
         counter.add(ClientId::Chosen(2), 6);
         counter.add(ClientId::Chosen(1), 1);
         assert_eq!(counter.sum(), sum + 2);
     }
 
     #[test]
-    fn commands_of_older_logs_forget_as_they_did() {
+    fn commands_from_older_logs_keep_their_original_expiry() {
         let mut counter = Counter::new();
         let client = ClientId::Forgettable(3);
         counter.add(client, 1);
@@ -408,7 +407,7 @@ mod tests {
         assert_eq!((totals.known, totals.unanswered), (MAX_SESSIONS, 0));
         assert!(matches!(counter.add(client, 1), Applied::Sum { .. }));
         assert_eq!(counter.machine.totals.sessions.highest_forgotten, 0);
-        // The first command of now finds the sessions as they are, and forgets nobody.
+        // The first command in the current format keeps the existing sessions and expires no client.
         counter.others(1, |_| ClientId::Chosen(4));
         let totals = counter.machine.totals.sessions;
         assert_eq!((totals.known, totals.unanswered), (MAX_SESSIONS + 1, 1));
@@ -425,7 +424,7 @@ mod tests {
         assert_eq!(opened, Applied::Done { index: 1 });
         assert_eq!(counter.apply(Some(session), KvOp::Register), opened);
         assert_eq!(counter.machine.totals.sessions.known, 2);
-        // Both were last used by the same entry, and lose their answers together.
+        // Both sessions were last used by the same entry, so their responses are dropped together.
         counter.others(MAX_SESSIONS - 1, ClientId::Chosen);
         let totals = counter.machine.totals.sessions;
         assert_eq!((totals.unanswered, totals.unanswered_to), (2, 1));

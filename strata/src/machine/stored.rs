@@ -1,23 +1,23 @@
-//! How the parts of the state stand in the pages.
+//! How the state machine's data is stored in the pages.
 //!
 //! | first byte | key | value |
 //! |---|---|---|
-//! | `c` | number of a shard, number of a message | the message, which that shard may not have taken yet |
-//! | `d` | number of a shard | the last message sent to it, and the last one taken from it |
-//! | `k` | a client's key | its value |
-//! | `m` | `cut` | where the newest global snapshot cut the log: its number, the last entry before it |
+//! | `c` | shard number, message number | a message that the shard may not have taken yet |
+//! | `d` | shard number | numbers of the last messages sent to and taken from the shard |
+//! | `k` | a user key | its value |
+//! | `m` | `cut` | number of the newest global snapshot, and the last entry before its cut |
 //! | `m` | `members` | the membership |
-//! | `m` | `totals` | index of the last applied entry; number of keys, their bytes, sessions; of sessions also, unless all are 0: how many have no answer, the last use of the latest of these, the highest request number of a forgotten client |
-//! | `o` | id of a server | which of its commands were admitted |
-//! | `r` | number of a registered session | its last request and the answer |
-//! | `s` | number that a client chose | the same |
-//! | `u` | index of a session's last use, its number; `r` if it is registered | nothing: the order in which sessions are forgotten |
+//! | `m` | `totals` | applied index, key count, key and value bytes, session count; then, unless all three are 0: sessions without a response, the latest use of those, the highest sequence number of an expired client |
+//! | `o` | server ID | which of the server's commands were admitted |
+//! | `r` | ID of a registered session | its last request and response |
+//! | `s` | ID chosen by a client | its last request and response |
+//! | `u` | index of a session's last use, its ID, and `r` if it is registered | empty; the keys give the order of expiry |
 //!
-//! Numbers in keys are big-endian, so that they sort; in values little-endian.
+//! Numbers are big-endian in keys, so that they sort correctly, and little-endian in values.
 
 use super::channels::{Cut, Message, Outbox};
 use super::command::{Input, put_count, put_option, put_text};
-use super::session::{self, Origins, Remembered, Seen};
+use super::session::{self, Origins, Seen, SessionRecord};
 use super::{Applied, Capture, CommandError, Machine, Refusal, Totals};
 use crate::api::ClientId;
 use crate::bugs::{Bug, planted};
@@ -37,7 +37,7 @@ const REGISTERED: u8 = b'r';
 const SESSION: u8 = b's';
 const USED: u8 = b'u';
 
-/// By the number that stands for each.
+/// Refusal reasons, indexed by their stored code.
 const REFUSALS: [Refusal; 4] = [
     Refusal::NotANumber,
     Refusal::Overflow,
@@ -45,12 +45,12 @@ const REFUSALS: [Refusal; 4] = [
     Refusal::AnswerTooLong,
 ];
 
-/// Pages that are sound and hold no state of this version.
+/// The pages are intact but do not hold a valid state of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
     #[error("the state holds no totals")]
     NoTotals,
-    #[error("the state of index {found} where {expected} belongs")]
+    #[error("found the state at index {found}, expected index {expected}")]
     Index { found: Index, expected: Index },
     #[error("{part} in the state: {source}")]
     Part {
@@ -86,7 +86,7 @@ pub fn used(index: Index, client: ClientId) -> Vec<u8> {
     }
 }
 
-/// Comes before the uses at this index, and after those before it.
+/// Returns a key that sorts before all uses at `index` and after all earlier ones.
 pub fn used_since(index: Index) -> Vec<u8> {
     numbered(USED, &[index])
 }
@@ -128,11 +128,11 @@ fn channel_key(kind: u8, shard: ShardId) -> Vec<u8> {
     vec![kind, high, low]
 }
 
-pub fn two(first: u64, second: u64) -> Vec<u8> {
+pub fn encode_pair(first: u64, second: u64) -> Vec<u8> {
     [first.to_le_bytes(), second.to_le_bytes()].concat()
 }
 
-pub fn two_from(bytes: &[u8]) -> Result<(u64, u64), CommandError> {
+pub fn decode_pair(bytes: &[u8]) -> Result<(u64, u64), CommandError> {
     let mut input = Input(bytes);
     Ok((input.u64()?, input.u64()?))
 }
@@ -156,11 +156,11 @@ pub fn read_message(input: &mut Input<'_>) -> Result<Message, CommandError> {
     }
 }
 
-/// The messages that these pages hold for other shards.
+/// Reads the outbox summary from the pages.
 fn outbox(pages: &Pages) -> Outbox {
     let mut outbox = Outbox::new();
     pages.scan(&[MESSAGE], |key, _| {
-        let Some((shard, number)) = message_place(key) else {
+        let Some((shard, number)) = parse_message_key(key) else {
             return ControlFlow::Break(());
         };
         outbox.entry(shard).or_insert((number, number)).1 = number;
@@ -169,17 +169,17 @@ fn outbox(pages: &Pages) -> Outbox {
     outbox
 }
 
-fn message_place(key: &[u8]) -> Option<(ShardId, u64)> {
+fn parse_message_key(key: &[u8]) -> Option<(ShardId, u64)> {
     let shard = u16::from_be_bytes(key.get(1..3)?.try_into().ok()?);
     let number = u64::from_be_bytes(key.get(3..11)?.try_into().ok()?);
     (key[0] == MESSAGE).then_some((ShardId(shard), number))
 }
 
-pub fn remembered(remembered: &Remembered) -> Vec<u8> {
+pub fn remembered(remembered: &SessionRecord) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_u64_le(remembered.sequence);
     out.put_u64_le(remembered.used);
-    match &remembered.answer {
+    match &remembered.result {
         Applied::Done { index } => {
             out.push(0);
             out.put_u64_le(*index);
@@ -216,10 +216,10 @@ pub fn remembered(remembered: &Remembered) -> Vec<u8> {
     out
 }
 
-pub fn remembered_from(bytes: &[u8]) -> Result<Remembered, CommandError> {
+pub fn remembered_from(bytes: &[u8]) -> Result<SessionRecord, CommandError> {
     let mut input = Input(bytes);
     let (sequence, used) = (input.u64()?, input.u64()?);
-    let answer = match input.u8()? {
+    let result = match input.u8()? {
         0 => Applied::Done {
             index: input.u64()?,
         },
@@ -246,12 +246,12 @@ pub fn remembered_from(bytes: &[u8]) -> Result<Remembered, CommandError> {
                 why: *why.ok_or(CommandError("unknown refusal"))?,
             }
         }
-        _ => return Err(CommandError("unknown answer")),
+        _ => return Err(CommandError("unknown result")),
     };
-    Ok(Remembered {
+    Ok(SessionRecord {
         sequence,
         used,
-        answer,
+        result,
     })
 }
 
@@ -279,8 +279,8 @@ fn seen_from(bytes: &[u8]) -> Result<Seen, CommandError> {
 }
 
 impl Machine {
-    /// Copies the pages that [`settle`](Self::settle) will write, if a capture holds them. The first write after a
-    /// capture does this, since writes copy pages anyway, and a capture should not.
+    /// Copies the pages that [`settle`](Self::settle) will write, if a capture shares them. The first write after a
+    /// capture does this, so that the next capture does not have to copy anything.
     pub(super) fn prepare_to_settle(&mut self) {
         if std::mem::take(&mut self.captured) {
             self.pages.unshare(TOTALS);
@@ -288,7 +288,7 @@ impl Machine {
         }
     }
 
-    /// Puts into the pages what is kept beside them.
+    /// Writes the in-memory origins and totals to the pages.
     pub(super) fn settle(&mut self) {
         self.take_in_all();
         for server in std::mem::take(&mut self.origins.changed) {
@@ -312,7 +312,7 @@ impl Machine {
             highest_forgotten,
         } = sessions;
         let forgotten = [unanswered, unanswered_to, highest_forgotten];
-        // A state in which nothing was forgotten has the same bytes, and so the same root, as in version 3.
+        // If no session has expired, omit these fields, so that the bytes and the checksum match version 3.
         let forgotten = forgotten.iter().filter(|_| forgotten != [0; 3]);
         for number in [self.applied, keys, bytes, known].iter().chain(forgotten) {
             totals.put_u64_le(*number);
@@ -323,7 +323,7 @@ impl Machine {
         self.captured = true;
     }
 
-    /// The machine whose state these pages hold, after entry `applied`.
+    /// Creates a machine from pages that hold its state as of entry `applied`.
     pub fn from_pages(pages: Pages, applied: Index) -> Result<Self, ImageError> {
         let part = |part| move |source| ImageError::Part { part, source };
         let totals = pages.get(TOTALS).ok_or(ImageError::NoTotals)?;
@@ -367,7 +367,7 @@ impl Machine {
         if let Some(Some(error)) = failed {
             return Err(part("origins")(error));
         }
-        let cut = pages.get(CUT).map(two_from).transpose();
+        let cut = pages.get(CUT).map(decode_pair).transpose();
         let (snapshot, index) = cut.map_err(part("cut"))?.unwrap_or_default();
         let mut machine = Self {
             applied,
@@ -382,7 +382,7 @@ impl Machine {
         Ok(machine)
     }
 
-    /// The same, out of a capture.
+    /// Creates a machine from a capture.
     pub fn from_capture(capture: Capture) -> Result<Self, ImageError> {
         Self::from_pages(capture.pages, capture.applied)
     }
@@ -396,7 +396,7 @@ mod tests {
     use crate::types::Membership;
 
     #[test]
-    fn a_state_survives_the_way_through_pages_with_sessions_origins_and_members() {
+    fn a_state_round_trips_through_pages_with_sessions_origins_and_members() {
         let mut machine = Machine::new();
         for n in 1..500u64 {
             let origin = Some(Origin {

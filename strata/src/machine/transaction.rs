@@ -1,8 +1,8 @@
-//! Transactions: several steps at one moment, or none of them.
+//! Atomic transactions.
 //!
-//! A transaction is one command, so one entry of the log: nothing can come between its steps, on any server. It is
-//! worked out aside first; only when every condition holds and every step is possible are its writes put into the
-//! pages, in the order of their keys.
+//! A transaction is a single command and therefore a single log entry, so nothing can come between its steps on any
+//! server. It is first evaluated without side effects. Its writes are applied to the pages, in key order, only if every
+//! condition holds and every step succeeds.
 
 use super::{Applied, Machine, Refusal};
 use crate::api::limits::{MAX_ANSWER, MAX_READ, MAX_STORED};
@@ -11,15 +11,15 @@ use crate::types::Index;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// What the keys that a transaction writes hold after it; `None`: nothing.
+/// A transaction's pending writes. `None` deletes the key.
 pub(super) type Writes<'a> = BTreeMap<&'a str, Option<String>>;
 
-/// `amount` more than a value. Nothing counts as 0.
+/// Adds `amount` to a stored value. An absent key counts as 0.
 pub(super) fn sum(held: Option<&str>, amount: i64) -> Result<i64, Refusal> {
     number(held)?.checked_add(amount).ok_or(Refusal::Overflow)
 }
 
-/// Only what this program would write counts as a number, so that no value changes by adding 0.
+/// Parses a stored number. Only the canonical form is accepted, so that adding 0 never changes a value.
 fn number(held: Option<&str>) -> Result<i64, Refusal> {
     let Some(text) = held else {
         return Ok(0);
@@ -31,7 +31,7 @@ fn number(held: Option<&str>) -> Result<i64, Refusal> {
 }
 
 impl Machine {
-    /// What a transaction gives now, and what it would write.
+    /// Evaluates a transaction and returns its result and its pending writes.
     pub(super) fn attempt<'a>(
         &self,
         index: Index,
@@ -46,11 +46,11 @@ impl Machine {
             return (Applied::Unmet { condition }, Writes::new());
         }
         let read_only = transaction.is_read_only();
-        let mut room = if read_only { MAX_ANSWER } else { MAX_READ };
+        let mut read_budget = if read_only { MAX_ANSWER } else { MAX_READ };
         let mut writes = Writes::new();
         let mut given = Vec::with_capacity(transaction.steps.len());
         for (at, step) in transaction.steps.iter().enumerate() {
-            match self.take(step, &mut room, &mut writes) {
+            match self.take(step, &mut read_budget, &mut writes) {
                 Ok(value) => given.push(value),
                 Err(why) => {
                     let step = Some(at as u32);
@@ -79,18 +79,20 @@ impl Machine {
         }
     }
 
-    /// One step, on top of those before it.
+    /// Evaluates one step on top of the writes of the earlier steps.
     fn take<'a>(
         &self,
         step: &'a Step,
-        room: &mut usize,
+        read_budget: &mut usize,
         writes: &mut Writes<'a>,
     ) -> Result<Option<String>, Refusal> {
         match step {
             Step::Get { key } => {
                 let value = self.held(key, writes).map(Cow::into_owned);
                 let bytes = value.as_ref().map_or(0, String::len);
-                *room = room.checked_sub(bytes).ok_or(Refusal::AnswerTooLong)?;
+                *read_budget = read_budget
+                    .checked_sub(bytes)
+                    .ok_or(Refusal::AnswerTooLong)?;
                 return Ok(value);
             }
             Step::Put { key, value } => {
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn an_addition_needs_a_number_as_this_program_writes_it() {
+    fn an_addition_requires_a_canonical_number() {
         for (held, amount, expected) in [
             (None, 3, Ok(3)),
             (Some("-4"), 3, Ok(-1)),
@@ -233,9 +235,9 @@ mod tests {
     }
 
     #[test]
-    fn what_grows_too_long_is_refused_and_stays_as_it_was() {
+    fn an_append_beyond_the_limit_is_rejected_without_effect() {
         let mut machine = Machine::new();
-        let piece = "x".repeat(MAX_STORED / 4);
+        let chunk = "x".repeat(MAX_STORED / 4);
         let append = |value: &str| Step::Append {
             key: "a".into(),
             value: value.into(),
@@ -249,7 +251,7 @@ mod tests {
             }),
         };
         assert_eq!(
-            machine.apply(1, &command(vec![append(&piece); 4])),
+            machine.apply(1, &command(vec![append(&chunk); 4])),
             given(1, &[None; 4])
         );
         let too_long = |step| Applied::Refused {
@@ -266,7 +268,7 @@ mod tests {
             op: append("y").into(),
         };
         assert_eq!(machine.apply(3, &single), too_long(None));
-        // One that writes may not read so much, one that only reads neither.
+        // The value is too large to read, even in a read-only transaction.
         let get = || Step::Get { key: "a".into() };
         let answer = Applied::Refused {
             step: Some(0),
@@ -277,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_transaction_is_answered_with_what_it_gave_and_not_applied_again() {
+    fn a_repeated_transaction_returns_its_result_and_is_not_applied_again() {
         let mut machine = Machine::new();
         let txn = r#"{"op":"txn","session":{"client":1,"sequence":1},"steps":[{"op":"add","key":"n","amount":1},{"op":"get","key":"a"}]}"#;
         let add = r#"{"op":"add","key":"n","amount":1,"session":{"client":2,"sequence":1}}"#;
@@ -286,7 +288,7 @@ mod tests {
         let answers: Vec<Applied> = [txn, add, unmet, refused]
             .map(|text| apply(&mut machine, text))
             .into();
-        // Also after the state went through its pages.
+        // The same holds after restoring the machine from its pages.
         let mut restored = Machine::from_capture(machine.capture()).unwrap();
         for machine in [&mut machine, &mut restored] {
             for (text, answer) in [txn, add, unmet, refused].iter().zip(&answers) {
@@ -294,7 +296,7 @@ mod tests {
             }
             assert_eq!(machine.get("n").as_deref(), Some("2"));
         }
-        let remembered = machine.answered(&Session {
+        let remembered = machine.cached_result(&Session {
             client: ClientId::Chosen(1),
             sequence: 1,
         });
@@ -302,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_gives_the_keys_in_order_and_says_where_to_go_on() {
+    fn a_scan_returns_keys_in_order_and_the_next_key() {
         let mut machine = Machine::new();
         for key in ["b", "a", "ba", "c", "ä"] {
             let put = format!(r#"{{"op":"put","key":"{key}","value":"of {key}"}}"#);
@@ -318,14 +320,14 @@ mod tests {
             let keys: Vec<String> = found.into_iter().map(|entry| entry.key).collect();
             (keys.join(" "), next.unwrap_or_default())
         };
-        let said = |keys: &str, next: &str| (keys.to_owned(), next.to_owned());
-        assert_eq!(scan("", None, 10, 1_000), said("a b ba c ä", ""));
-        assert_eq!(scan("b", Some("c"), 10, 1_000), said("b ba", ""));
-        assert_eq!(scan("a", None, 2, 1_000), said("a b", "ba"));
-        assert_eq!(scan("a", Some("b"), 1, 1_000), said("a", ""));
-        assert_eq!(scan("a", None, 0, 1_000), said("", "a"));
-        assert_eq!(scan("c", Some("b"), 10, 1_000), said("", ""));
-        // The first comes however long it is.
-        assert_eq!(scan("a", None, 10, 1), said("a", "b"));
+        let expected_scan = |keys: &str, next: &str| (keys.to_owned(), next.to_owned());
+        assert_eq!(scan("", None, 10, 1_000), expected_scan("a b ba c ä", ""));
+        assert_eq!(scan("b", Some("c"), 10, 1_000), expected_scan("b ba", ""));
+        assert_eq!(scan("a", None, 2, 1_000), expected_scan("a b", "ba"));
+        assert_eq!(scan("a", Some("b"), 1, 1_000), expected_scan("a", ""));
+        assert_eq!(scan("a", None, 0, 1_000), expected_scan("", "a"));
+        assert_eq!(scan("c", Some("b"), 10, 1_000), expected_scan("", ""));
+        // The first entry is returned regardless of its size.
+        assert_eq!(scan("a", None, 10, 1), expected_scan("a", "b"));
     }
 }

@@ -1,6 +1,6 @@
-//! What can be done with the data folder of a stopped server: look into it, verify it, restore a state of the past.
+//! Offline operations on a stopped server's data directory: inspect, verify and point-in-time restore.
 //!
-//! Nothing here writes to the folder that is looked at. While it is, no server can start on it.
+//! These operations never write to the source directory. They lock it, so no server can start on it in the meantime.
 
 mod restore;
 #[cfg(test)]
@@ -8,7 +8,7 @@ mod tests;
 mod verify;
 
 pub use restore::{Point, Restored, found, restore, restore_folder};
-pub(crate) use restore::{must_be_free, next_lineage};
+pub(crate) use restore::{ensure_empty, next_lineage};
 pub use verify::{Finding, verify};
 
 use crate::checkpoint::file::Reader;
@@ -38,7 +38,7 @@ pub enum OfflineError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Folder(#[from] io::Error),
-    /// Where two folders are concerned: which one it is about.
+    /// An error that names its directory, for operations that involve two.
     #[error("{folder}: {source}")]
     In {
         folder: String,
@@ -48,47 +48,47 @@ pub enum OfflineError {
     NotPossible(String),
 }
 
-/// Everything that a data folder holds.
+/// The contents of a data directory.
 pub struct Contents {
-    /// Whose folder it is; `None`: nobody's yet.
+    /// The server that owns the directory, if any.
     pub server: Option<ServerId>,
-    /// The cluster's name, if it has one.
+    /// The cluster ID, if one has been assigned.
     pub cluster: Option<ClusterId>,
     pub manifest: Manifest,
-    /// Of each checkpoint file: blocks and pages.
+    /// The number of blocks and pages in each checkpoint file.
     pub blocks: Vec<(usize, u64)>,
     pub log: Vec<SegmentInfo>,
     pub archive: Vec<SegmentInfo>,
     pub layout: Layout,
-    /// What it has of each shard but the first.
+    /// The contents of each shard after the first.
     pub other_shards: Vec<Contents>,
 }
 
-/// Opens the folder of a stopped server for reading.
+/// Opens a stopped server's data directory for reading.
 pub fn open(folder: &Path) -> io::Result<RealDisk> {
     if !folder.is_dir() {
         let what = if folder.exists() {
-            "not a folder"
+            "not a directory"
         } else {
-            "no such folder"
+            "no such directory"
         };
         return Err(io::Error::new(io::ErrorKind::NotFound, what));
     }
     RealDisk::open_shared(folder)
 }
 
-/// The manifest of a folder that must have one.
+/// Reads the manifest, and fails if there is none.
 fn manifest(disk: &dyn Disk) -> Result<Manifest, OfflineError> {
     match (Manifest::find(disk)?, leftover(disk)?) {
         (Some(manifest), _) => Ok(manifest),
         (None, Some(found)) => Err(CheckpointError::NoManifest { found }.into()),
         (None, None) => Err(OfflineError::NotPossible(
-            "no data folder of a strata server: there is no MANIFEST in it".into(),
+            "not a strata data directory: it has no MANIFEST".into(),
         )),
     }
 }
 
-/// Looks into a data folder.
+/// Reads a summary of a data directory.
 pub fn inspect(disk: &dyn Disk) -> Result<Contents, OfflineError> {
     let layout = folder::read(disk)?;
     let others = layout.all().skip(1);
@@ -123,7 +123,7 @@ fn inspect_shard(disk: &dyn Disk) -> Result<Contents, OfflineError> {
     })
 }
 
-/// A folder that is missing holds nothing.
+/// Summarizes the segments in a directory. A missing directory has none.
 fn segments(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError> {
     match log::inspect(disk, folder) {
         Err(LogError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
@@ -133,27 +133,27 @@ fn segments(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError>
     }
 }
 
-/// All of the log, with its archived segments.
+/// Replays the whole log, including archived segments.
 fn whole_log(disk: &dyn Disk, shards: usize, threads: usize) -> Result<Vec<Replayed>, LogError> {
     let mut folders = vec![log::ARCHIVE, log::FOLDER];
     folders.retain(|folder| disk.list(folder).is_ok());
     log::replay_shards(disk, &folders, shards, threads)
 }
 
-/// With commas, or `none`.
+/// Joins the items with commas, or returns `none` if there are none.
 fn listed(items: impl Iterator<Item = String>) -> String {
     let all = items.reduce(|all, next| all + ", " + &next);
     all.unwrap_or_else(|| "none".into())
 }
 
 impl Contents {
-    /// Indices that a state can be restored to exactly, besides those that the log reaches.
+    /// Returns the indexes of the restore points. Other indexes can be restored if the log reaches them.
     pub fn points(&self) -> Vec<Index> {
         let files = self.manifest.files.iter();
         files.map(|file| file.meta.index).collect()
     }
 
-    /// As text, for people.
+    /// Formats the contents for display.
     pub fn describe(&self) -> String {
         let mut text = String::new();
         let name = |name: Option<String>| name.unwrap_or_else(|| "none yet".into());
@@ -195,7 +195,7 @@ impl Contents {
         let manifest = &self.manifest;
         let _ = writeln!(
             text,
-            "boot {}, lineage {}, {} images installed\nchain: {}\n",
+            "boot {}, lineage {}, {} snapshots installed\nchain: {}\n",
             manifest.boot,
             manifest.lineage,
             manifest.installed_total,
@@ -220,11 +220,14 @@ impl Contents {
     }
 }
 
-/// `1..=50`, or by shard `0: 1..=50, 2: 3..=9`.
+/// Formats a segment's entry range as `1..=50`, or by shard as `0: 1..=50, 2: 3..=9`.
 fn entries(segment: &SegmentInfo, by_shard: bool) -> String {
     let shards = segment.of_shards.iter();
-    listed(shards.map(|(shard, (low, high))| match by_shard {
-        true => format!("{}: {low}..={high}", shard.0),
-        false => format!("{low}..={high}"),
+    listed(shards.map(|(shard, (low, high))| {
+        if by_shard {
+            format!("{}: {low}..={high}", shard.0)
+        } else {
+            format!("{low}..={high}")
+        }
     }))
 }

@@ -1,9 +1,9 @@
-//! A state of the past, in a data folder of its own.
+//! Point-in-time restore into a new data directory.
 //!
-//! The newest restore point up to the wanted index or time is loaded, and the log after it, archived segments included,
-//! is applied up to exactly there. The new folder begins a new lineage, so that its files and those of the history
-//! that went on can't mix. It belongs to no server and to no cluster yet: to restore a cluster, every server is given a
-//! copy of it (or the first one, and the others join empty).
+//! A restore loads the newest restore point at or before the target index or time, and replays the log, including
+//! archived segments, up to the target. The new directory starts a new lineage, so that its files cannot mix with those
+//! of the original history. It belongs to no server or cluster yet. To restore a cluster, give every server a copy, or
+//! give one server a copy and let the others join with empty directories.
 
 use super::{OfflineError, listed, manifest, whole_log};
 use crate::checkpoint::chain::Plan;
@@ -17,17 +17,17 @@ use crate::types::{HardState, Index, Lineage, Membership, Root, SnapshotMeta, Te
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Where to.
+/// The target of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Point {
-    /// As far as is known to be committed.
+    /// The last entry known to be committed.
     Latest,
     Index(Index),
-    /// The last state written up to then, in milliseconds since 1970.
+    /// The last state written at or before this Unix time in milliseconds.
     Time(u64),
 }
 
-/// What was restored.
+/// A summary of a completed restore.
 #[derive(Debug)]
 pub struct Restored {
     pub index: Index,
@@ -38,11 +38,11 @@ pub struct Restored {
     pub keys: u64,
     pub lineage: Lineage,
     pub bytes: u64,
-    /// The same of each shard but the first.
+    /// The summaries of the shards after the first.
     pub other_shards: Vec<Restored>,
 }
 
-/// A state that came back, and how.
+/// A reconstructed state and its metadata.
 struct Rebuilt {
     machine: Machine,
     meta: SnapshotMeta,
@@ -51,7 +51,7 @@ struct Rebuilt {
     checkpoint: Index,
 }
 
-/// Restores a state of the data folder `from` into the folder `out`, which is made if it is missing.
+/// Restores a state from the data directory `from` into the directory `out`, which is created if necessary.
 pub fn restore_folder(
     from: &Path,
     out: &Path,
@@ -67,21 +67,21 @@ pub fn restore_folder(
     };
     let source = super::open(from).map_err(|error| about(from)(error.into()))?;
     if whole(out).starts_with(whole(from)) {
-        let what = "in the folder to restore from; name another one";
+        let what = "inside the directory to restore from; choose another one";
         return Err(about(out)(OfflineError::NotPossible(what.into())));
     }
     if out.is_dir() {
         let found = RealDisk::open_shared(out).map_err(|error| about(out)(error.into()))?;
-        must_be_free(&found).map_err(about(out))?;
+        ensure_empty(&found).map_err(about(out))?;
     }
-    // Nothing is made before it is certain that there is something to put in.
+    // Create nothing until it is certain that there is a state to restore.
     let layout = folder::read(&source).map_err(|error| about(from)(error.into()))?;
     let rebuilt = rebuild_all(&source, &layout, point, threads).map_err(about(from))?;
     let into = RealDisk::open_exclusive(out).map_err(|error| about(out)(error.into()))?;
     write_all(Arc::new(into), &layout, rebuilt).map_err(about(out))
 }
 
-/// With links followed as far as the path exists.
+/// Returns the absolute path, with symbolic links resolved as far as the path exists.
 fn whole(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let known = path
@@ -100,28 +100,28 @@ pub fn restore(
     point: Point,
     threads: usize,
 ) -> Result<Restored, OfflineError> {
-    must_be_free(into.as_ref())?;
+    ensure_empty(into.as_ref())?;
     let layout = folder::read(from)?;
     let rebuilt = rebuild_all(from, &layout, point, threads)?;
     write_all(into, &layout, rebuilt)
 }
 
-pub(crate) fn must_be_free(into: &dyn Disk) -> Result<(), OfflineError> {
+pub(crate) fn ensure_empty(into: &dyn Disk) -> Result<(), OfflineError> {
     let found = match Manifest::find(into) {
         Ok(None) if store::unfinished::is_marked(into) => None,
         Ok(None) => leftover(into)?,
-        // A broken one is there too.
+        // A corrupt manifest also counts as data.
         _ => Some("MANIFEST".into()),
     };
     match found {
         None => Ok(()),
         Some(found) => Err(OfflineError::NotPossible(format!(
-            "holds data already ({found}); name an empty folder to restore into"
+            "already contains data ({found}); choose an empty directory to restore into"
         ))),
     }
 }
 
-/// Builds a state of each shard of `from`.
+/// Reconstructs the state of each shard in `from`.
 fn rebuild_all(
     from: &dyn Disk,
     layout: &Layout,
@@ -129,11 +129,10 @@ fn rebuild_all(
     threads: usize,
 ) -> Result<Vec<Rebuilt>, OfflineError> {
     if layout.shards() > 1 && matches!(point, Point::Index(_)) {
-        let what =
-            "it has several shards, and each counts its own entries: name a time, or `latest`";
+        let what = "it has several shards, each with its own indexes: specify a time or `latest`";
         return Err(OfflineError::NotPossible(what.into()));
     }
-    // What is no folder of a server has no log that could be read either.
+    // Check first that this is a data directory at all.
     manifest(from)?;
     let mut replayed = whole_log(from, layout.shards(), threads)?;
     let lost = match replayed[0].lost.take() {
@@ -146,7 +145,7 @@ fn rebuild_all(
         rebuild(&part, &replayed, lost.as_deref(), point, threads)
     });
     let rebuilt: Vec<Rebuilt> = shards.collect::<Result<_, _>>()?;
-    // One of several shards may never have been used.
+    // Individual shards may be empty, but not all of them.
     if rebuilt.iter().all(|shard| shard.meta.index == 0) {
         let what = "there is nothing to restore: no entry is known to be committed";
         return Err(OfflineError::NotPossible(what.into()));
@@ -154,7 +153,7 @@ fn rebuild_all(
     Ok(rebuilt)
 }
 
-/// Builds a state of one shard. `lost`: what shows that the log had gone on.
+/// Reconstructs one shard's state. `lost` describes the log's missing tail, if there is one.
 fn rebuild(
     from: &dyn Disk,
     replayed: &Replayed,
@@ -230,7 +229,7 @@ fn wanted_index(
 ) -> Result<Index, OfflineError> {
     let tip = manifest.files.last().map_or(0, |file| file.meta.index);
     let known = replayed.hard_state.commit.max(tip);
-    // Whoever names the index knows that there was more.
+    // If the log's tail is lost, require an explicit index, so that the user knowingly accepts the loss.
     let whole = |index: Index| match &lost {
         Some(lost) if index == known && known > 0 => Err(OfflineError::NotPossible(format!(
             "{lost}. What is left can be restored with --to {known}"
@@ -241,7 +240,7 @@ fn wanted_index(
         Point::Latest => whole(known),
         Point::Index(index) => Ok(index),
         Point::Time(time_ms) => {
-            // A time that goes back counts as the latest before it: nothing is early that follows something late.
+            // Stop at the first entry after the target time, even if the clock later went backwards.
             let times = replayed.times.iter();
             let early = times.take_while(|time| **time <= time_ms).count();
             let (early, late) = replayed.entries.split_at(early);
@@ -258,7 +257,7 @@ fn wanted_index(
                 .map(|file| file.meta.index);
             let found = logged.max(checkpoint).ok_or_else(|| {
                 OfflineError::NotPossible(format!(
-                    "nothing that is kept is as old as {time_ms} ms since 1970 (restore points: {})",
+                    "no retained state is as old as {time_ms} ms since 1970 (restore points: {})",
                     points(manifest)
                 ))
             });
@@ -267,8 +266,8 @@ fn wanted_index(
     }
 }
 
-/// A change of members that was under way is as good as done: nobody of the old history is asked any more. The cluster that
-/// goes on from here is another one, and gets a name of its own.
+/// Returns the membership of the restored cluster. A joint membership is completed, since the old voters no longer
+/// matter. The cluster ID is cleared, because the restored cluster gets its own.
 fn settle(members: Membership) -> Membership {
     Membership {
         cluster: None,
@@ -277,7 +276,8 @@ fn settle(members: Membership) -> Membership {
     }
 }
 
-/// The same for every server that is restored to the same point, and for no other history.
+/// Derives the new lineage. It is the same for all servers restored to the same point, and differs for any other
+/// history.
 pub(crate) fn next_lineage(lineage: Lineage, index: Index, term: Term) -> Lineage {
     let mut hash = 0xcbf2_9ce4_8422_2325u64;
     for word in [lineage.0, index, term] {
@@ -285,18 +285,18 @@ pub(crate) fn next_lineage(lineage: Lineage, index: Index, term: Term) -> Lineag
             hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
     }
-    // Even, and not 0: see `Lineage::fits`.
+    // The result must be even and nonzero; see `Lineage::fits`.
     Lineage(hash << 2 | 2)
 }
 
-/// Makes a folder that holds this state, as the beginning of a new history: for states that are too large to be written by
-/// clients.
+/// Creates a data directory that starts a new history with the given state. Used for states that are too large to write
+/// through clients.
 pub fn found(
     into: Arc<dyn Disk>,
     machine: Machine,
     voters: Membership,
 ) -> Result<Restored, OfflineError> {
-    must_be_free(into.as_ref())?;
+    ensure_empty(into.as_ref())?;
     let index = machine.applied();
     let meta = SnapshotMeta {
         index,

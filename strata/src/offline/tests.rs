@@ -26,13 +26,13 @@ fn machine(index: Index) -> Machine {
     machine
 }
 
-/// A folder with checkpoints every 50 entries up to 300, three of which are kept, and a log up to 330 of which 320 are
-/// committed; entry n was written at second n.
-fn folder(archive: bool) -> SimDisk {
-    folder_by(archive, |at| at * 1_000)
+/// Creates a data directory with a checkpoint every 50 entries up to 300, of which three are kept, and a log up to 330
+/// that is committed up to 320. Entry n is written at second n.
+fn directory(archive: bool) -> SimDisk {
+    directory_with_clock(archive, |at| at * 1_000)
 }
 
-fn folder_by(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
+fn directory_with_clock(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
     let disk = SimDisk::new();
     let shared = Arc::new(disk.clone());
     let segments = Segments {
@@ -107,7 +107,7 @@ fn restored(from: &SimDisk, point: Point) -> Result<Machine, OfflineError> {
 
 #[test]
 fn any_index_since_the_oldest_restore_point_comes_back_if_the_log_is_archived() {
-    let disk = folder(true);
+    let disk = directory(true);
     let oldest = Manifest::read(&disk).unwrap().oldest();
     for index in [oldest, oldest + 7, 250, 299, 300, 301, 320] {
         assert_eq!(
@@ -121,14 +121,14 @@ fn any_index_since_the_oldest_restore_point_comes_back_if_the_log_is_archived() 
 }
 
 #[test]
-fn what_follows_a_later_time_is_late_whatever_the_clock_said() {
-    let disk = folder_by(true, |at| (if at > 280 { at - 120 } else { at }) * 1_000);
+fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
+    let disk = directory_with_clock(true, |at| (if at > 280 { at - 120 } else { at }) * 1_000);
     assert_eq!(restored(&disk, Point::Time(277_500)).unwrap(), machine(277));
 }
 
 #[test]
 fn what_cannot_be_restored_is_refused_with_the_reason() {
-    let disk = folder(false);
+    let disk = directory(false);
     let refused = |point| restored(&disk, point).unwrap_err().to_string();
     assert!(refused(Point::Index(325)).contains("not known to be committed"));
     assert!(
@@ -136,20 +136,28 @@ fn what_cannot_be_restored_is_refused_with_the_reason() {
         "{}",
         refused(Point::Index(222))
     );
-    assert!(refused(Point::Time(1_000)).contains("nothing that is kept"));
+    assert!(refused(Point::Time(1_000)).contains("no retained state"));
     assert_eq!(restored(&disk, Point::Index(250)).unwrap(), machine(250));
     let occupied = restore(&disk, Arc::new(disk.clone()), Point::Latest, 1);
-    assert!(occupied.unwrap_err().to_string().contains("holds data"));
+    assert!(
+        occupied
+            .unwrap_err()
+            .to_string()
+            .contains("already contains data")
+    );
 }
 
 #[test]
-fn a_folder_is_restored_into_once_and_belongs_to_nobody_then() {
-    let (from, into) = (folder(false), SimDisk::new());
+fn a_directory_is_restored_into_once_and_has_no_owner() {
+    let (from, into) = (directory(false), SimDisk::new());
     let again = |point| restore(&from, Arc::new(into.clone()), point, 1);
     again(Point::Latest).unwrap();
     for point in [Point::Latest, Point::Index(250)] {
         let error = again(point).unwrap_err().to_string();
-        assert!(error.contains("holds data already (MANIFEST)"), "{error}");
+        assert!(
+            error.contains("already contains data (MANIFEST)"),
+            "{error}"
+        );
     }
     let contents = inspect(&into).unwrap();
     assert_eq!((contents.server, contents.cluster), (None, None));
@@ -157,7 +165,7 @@ fn a_folder_is_restored_into_once_and_belongs_to_nobody_then() {
         mode: Mode::Levels,
         keep: Keep::default(),
     };
-    // Copies of it serve all servers.
+    // Any server can start on a copy.
     for server in [1, 2].map(ServerId) {
         let copy = Arc::new(into.fork());
         let opened = store::open_as(server, copy, Segments::of(4_000), 0, policy, 1).unwrap();
@@ -166,15 +174,15 @@ fn a_folder_is_restored_into_once_and_belongs_to_nobody_then() {
 }
 
 #[test]
-fn what_is_no_data_folder_is_neither_verified_nor_restored() {
+fn other_directories_are_neither_verified_nor_restored() {
     let empty = SimDisk::new();
     let other = SimDisk::new();
     other.create("letter.txt").unwrap();
-    let half = folder(false);
+    let half = directory(false);
     half.remove("MANIFEST").unwrap();
     for (disk, expected) in [
-        (&empty, "no data folder"),
-        (&other, "no data folder"),
+        (&empty, "not a strata data directory"),
+        (&other, "not a strata data directory"),
         (&half, "MANIFEST: missing, though there is checkpoint/"),
     ] {
         let inspected = inspect(disk).map(|_| ()).unwrap_err().to_string();
@@ -186,8 +194,8 @@ fn what_is_no_data_folder_is_neither_verified_nor_restored() {
                 .find_map(|finding| finding.state.err())
                 .expect("something is wrong"),
         };
-        for said in [inspected, restored, verified] {
-            assert!(said.contains(expected), "{said}");
+        for message in [inspected, restored, verified] {
+            assert!(message.contains(expected), "{message}");
         }
     }
     let new = SimDisk::new();
@@ -201,8 +209,8 @@ fn what_is_no_data_folder_is_neither_verified_nor_restored() {
 }
 
 #[test]
-fn a_lost_end_of_the_log_is_found_and_what_is_left_restored_by_its_index_only() {
-    let disk = folder(false);
+fn a_lost_log_tail_is_detected_and_restoring_requires_an_explicit_index() {
+    let disk = directory(false);
     let last = disk.list(log::FOLDER).unwrap().pop().unwrap();
     disk.remove(&format!("{}/{last}", log::FOLDER)).unwrap();
     let findings = verify(&disk, 1).unwrap();
@@ -221,8 +229,8 @@ fn a_lost_end_of_the_log_is_found_and_what_is_left_restored_by_its_index_only() 
 }
 
 #[test]
-fn verify_finds_the_flipped_bit_and_names_its_place() {
-    let disk = folder(true);
+fn verify_finds_a_flipped_bit_and_names_the_file() {
+    let disk = directory(true);
     let findings = verify(&disk, 2).unwrap();
     assert!(
         findings.iter().all(|finding| finding.state.is_ok()),

@@ -1,4 +1,4 @@
-//! Reads every byte of a data folder and says what is wrong with it.
+//! Verifies every byte of a data directory.
 
 use super::{OfflineError, manifest, segments, whole_log};
 use crate::checkpoint::file::Reader;
@@ -9,18 +9,18 @@ use crate::shards::folder;
 use crate::store::{StoreError, owner};
 use crate::types::Index;
 
-/// One thing that was looked at.
+/// The result of verifying one item.
 #[derive(Debug)]
 pub struct Finding {
     /// A file, or `chain to INDEX`, or `log`.
     pub what: String,
     pub bytes: u64,
-    /// `Err`: what is wrong, with file and offset.
+    /// A summary of the item, or the error with file and offset.
     pub state: Result<String, String>,
 }
 
-/// Walks every file; all findings, sound and broken. Only a folder that can't be read at all, or is none of a server, is
-/// an error.
+/// Verifies every file and returns all findings, good and bad. Fails only if the directory is unreadable or is not a
+/// data directory.
 pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineError> {
     let mut findings = Vec::new();
     let layout = match folder::read(disk) {
@@ -54,8 +54,8 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
         what: owner::NAME.into(),
         bytes: 0,
         state: match owner {
-            Ok(Some(server)) => Ok(format!("the folder of {server}")),
-            Ok(None) => Ok("nobody's folder yet".into()),
+            Ok(Some(server)) => Ok(format!("owned by {server}")),
+            Ok(None) => Ok("no owner yet".into()),
             Err(error) => Err(error.to_string()),
         },
     };
@@ -72,7 +72,7 @@ fn broken(what: &str, why: String) -> Finding {
     }
 }
 
-/// The checkpoint files of a shard, and the states that they make up.
+/// Verifies a shard's checkpoint files and the state that each chain produces.
 fn checkpoints(
     disk: &dyn Disk,
     manifest: &Manifest,
@@ -109,7 +109,7 @@ fn checkpoints(
     }
 }
 
-/// The log, and whether it goes on where each shard's newest checkpoint ends.
+/// Verifies the log, and that it continues from each shard's newest checkpoint.
 fn log(
     disk: &dyn Disk,
     tips: &[Index],
@@ -122,7 +122,7 @@ fn log(
             Ok(infos) => findings.extend(infos.into_iter().map(|info| Finding {
                 state: Ok(match info.torn_bytes {
                     0 => format!("{} records", info.records),
-                    torn => format!("{} records, {torn} bytes of a torn end", info.records),
+                    torn => format!("{} records, {torn} bytes of a torn tail", info.records),
                 }),
                 what: info.name,
                 bytes: info.bytes,
@@ -149,15 +149,16 @@ fn log(
                 _ => format!("log of shard {shard}"),
             },
             bytes: 0,
-            state: match replayed.base.0 > *tip {
-                true => Err(format!(
-                    "the log begins after {}, the newest checkpoint is of {tip}",
+            state: if replayed.base.0 > *tip {
+                Err(format!(
+                    "the log begins after {}, but the newest checkpoint is at {tip}",
                     replayed.base.0
-                )),
-                false => Ok(format!(
+                ))
+            } else {
+                Ok(format!(
                     "continues the checkpoint of {tip} up to {}",
                     replayed.base.0 + replayed.entries.len() as u64
-                )),
+                ))
             },
         });
     }

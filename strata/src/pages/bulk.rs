@@ -1,5 +1,5 @@
-//! Many changes at once, as after a start: each page is made anew once, whatever the number of its changes, and threads share the
-//! key space.
+//! Bulk changes, as after a restart. Each page is rebuilt once however many changes it has, and the key space is
+//! divided among threads.
 
 use super::leaf::Merged;
 use super::overlay::above;
@@ -7,10 +7,10 @@ use super::tree::{Child, FAN, Node, own};
 use super::{Counters, Key, Lsn, Pages};
 use std::sync::Arc;
 
-/// Fewer changes are not worth another thread.
-const WORTH_A_THREAD: usize = 2_048;
+/// Minimum number of changes that justifies another thread.
+const MIN_PARALLEL_BATCH: usize = 2_048;
 
-/// What a key holds from now on; `None`: it is gone.
+/// A new value for a key. `None` removes the key.
 #[derive(Clone, Copy, Debug)]
 pub struct Change<'a> {
     pub key: &'a [u8],
@@ -18,11 +18,11 @@ pub struct Change<'a> {
     pub lsn: Lsn,
 }
 
-/// What changes did to the sizes of a state.
+/// The effect of changes on the size counters of a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Growth {
     pub keys: i64,
-    /// Of keys and values.
+    /// Change in the bytes of keys and values.
     pub content: i64,
     pages: i64,
     bytes: i64,
@@ -45,15 +45,15 @@ impl Growth {
     }
 }
 
-/// What came of changes.
+/// The accumulated result of a bulk change.
 #[derive(Default)]
-struct Made {
+struct BulkResult {
     growth: Growth,
-    /// Where parts begin that are not loaded, and for which changes wait.
+    /// First keys of the unloaded parts whose changes were deferred.
     waits: Vec<Key>,
 }
 
-impl Made {
+impl BulkResult {
     fn add(&mut self, mut other: Self) {
         self.growth = self.growth.and(other.growth);
         self.waits.append(&mut other.waits);
@@ -70,7 +70,7 @@ impl Counters {
         self.sum = self.sum.wrapping_add(growth.sum);
     }
 
-    /// The same for changes that waited: who made them was not told of it yet.
+    /// Like `grow`, for deferred changes. Also records them for [`Pages::take_late`].
     pub(super) fn grow_late(&mut self, growth: &Growth) {
         self.grow(growth);
         self.late.keys += growth.keys;
@@ -79,46 +79,54 @@ impl Counters {
 }
 
 impl Pages {
-    /// Makes changes to different keys, in the order of these, on so many threads. Their LSNs may be older than those of changes
-    /// that were made before, but not of such to the same keys. Those to parts that are about to be loaded wait for them.
+    /// Applies changes to distinct keys, sorted by key, on up to `threads` threads. Their LSNs may be older than those
+    /// of earlier changes, except to the same keys. Changes to parts that are about to be loaded are deferred.
     pub fn change_all(&mut self, changes: &[Change<'_>], threads: usize) -> Growth {
         let Some(newest) = changes.iter().map(|change| change.lsn).max() else {
             return Growth::default();
         };
         debug_assert!(changes.windows(2).all(|pair| pair[0].key < pair[1].key));
         self.lsn = self.lsn.max(newest);
-        let mut made = Made::default();
+        let mut result = BulkResult::default();
         let captured = self.counters.captured;
         let low = Key::from([]);
-        merge_whole(&mut self.root, &low, changes, captured, threads, &mut made);
-        self.counters.grow(&made.growth);
-        self.waits.append(&mut made.waits);
-        made.growth
+        merge_whole(
+            &mut self.root,
+            &low,
+            changes,
+            captured,
+            threads,
+            &mut result,
+        );
+        self.counters.grow(&result.growth);
+        self.waits.append(&mut result.waits);
+        result.growth
     }
 }
 
-/// A subtree that begins at `low` after these changes. What was last changed up to `captured` counts as changed now.
+/// Returns the subtree starting at `low` with the changes applied. Affected pages with an LSN up to `captured` are
+/// newly counted as changed.
 pub(super) fn changed(
     mut node: Arc<Node>,
     low: &Key,
     changes: &[Change<'_>],
     captured: Lsn,
 ) -> (Arc<Node>, Growth) {
-    let mut made = Made::default();
-    merge_whole(&mut node, low, changes, captured, 1, &mut made);
-    (node, made.growth)
+    let mut result = BulkResult::default();
+    merge_whole(&mut node, low, changes, captured, 1, &mut result);
+    (node, result.growth)
 }
 
-/// Makes changes below a node, and puts as many levels over it as it takes to have one again.
+/// Applies changes to a subtree, adding levels above it until it has a single root again.
 fn merge_whole(
     node: &mut Arc<Node>,
     low: &Key,
     changes: &[Change<'_>],
     captured: Lsn,
     threads: usize,
-    made: &mut Made,
+    result: &mut BulkResult,
 ) {
-    let following = merge(node, low, changes, captured, threads, made);
+    let following = merge(node, low, changes, captured, threads, result);
     if !following.is_empty() {
         let first = Child {
             low: low.clone(),
@@ -129,23 +137,23 @@ fn merge_whole(
     }
 }
 
-/// Makes changes below a node; returns what has to follow it, where it has become too large.
+/// Applies changes to a subtree. Returns the new right siblings if the node had to be split.
 fn merge(
     node: &mut Arc<Node>,
     low: &Key,
     changes: &[Change<'_>],
     captured: Lsn,
     threads: usize,
-    made: &mut Made,
+    result: &mut BulkResult,
 ) -> Vec<Child> {
     if matches!(&**node, Node::Unloaded(unloaded) if unloaded.is_coming())
         && let Node::Unloaded(unloaded) = Arc::make_mut(node)
     {
         unloaded.wait(changes, captured);
-        made.waits.push(low.clone());
+        result.waits.push(low.clone());
         return Vec::new();
     }
-    match own(node, |late| made.growth = made.growth.and(*late)) {
+    match own(node, |late| result.growth = result.growth.and(*late)) {
         Node::Unloaded(_) => unreachable!("it was loaded"),
         Node::Leaf(leaf) => {
             let Merged {
@@ -158,7 +166,7 @@ fn merge(
             let after: usize = pages.iter().map(|(_, page)| page.bytes().len()).sum();
             let more = pages.len() as i64 - 1;
             let first_change = leaf.lsn <= captured;
-            made.growth = made.growth.and(Growth {
+            result.growth = result.growth.and(Growth {
                 keys,
                 content,
                 pages: more,
@@ -181,7 +189,7 @@ fn merge(
         Node::Inner(inner) => {
             inner.used.set();
             let children = std::mem::take(&mut inner.children);
-            let mut children = merge_children(children, changes, captured, threads, made);
+            let mut children = merge_children(children, changes, captured, threads, result);
             if children.len() <= FAN {
                 inner.children = children;
                 return Vec::new();
@@ -198,16 +206,16 @@ fn merge(
     }
 }
 
-/// The children of a node after the changes, which are at least as many.
+/// Applies changes to a node's children and returns them, including any new ones from splits.
 fn merge_children(
     mut children: Vec<Child>,
     changes: &[Change<'_>],
     captured: Lsn,
     threads: usize,
-    made: &mut Made,
+    result: &mut BulkResult,
 ) -> Vec<Child> {
-    if threads > 1 && children.len() > 1 && changes.len() >= 2 * WORTH_A_THREAD {
-        // Where about half of the changes are on either side.
+    if threads > 1 && children.len() > 1 && changes.len() >= 2 * MIN_PARALLEL_BATCH {
+        // Split the children so that each side has about half of the changes.
         let middle = changes[changes.len() / 2].key;
         let at = children.partition_point(|child| *child.low <= *middle);
         let at = at.clamp(1, children.len() - 1);
@@ -216,15 +224,15 @@ fn merge_children(
             changes.split_at(changes.partition_point(|change| *change.key < *second[0].low));
         let (first, second, more) = std::thread::scope(|scope| {
             let other = scope.spawn(|| {
-                let mut made = Made::default();
-                let second = merge_children(second, after, captured, threads / 2, &mut made);
-                (second, made)
+                let mut result = BulkResult::default();
+                let second = merge_children(second, after, captured, threads / 2, &mut result);
+                (second, result)
             });
-            let first = merge_children(children, before, captured, threads - threads / 2, made);
+            let first = merge_children(children, before, captured, threads - threads / 2, result);
             let (second, more) = other.join().expect("changing pages does not panic");
             (first, second, more)
         });
-        made.add(more);
+        result.add(more);
         return [first, second].concat();
     }
     let mut merged = Vec::with_capacity(children.len());
@@ -239,7 +247,7 @@ fn merge_children(
         rest = later;
         let mut following = Vec::new();
         if let Some(newest) = own.iter().map(|change| change.lsn).max() {
-            following = merge(&mut child.node, &child.low, own, captured, threads, made);
+            following = merge(&mut child.node, &child.low, own, captured, threads, result);
             child.lsn = child.lsn.max(newest);
         }
         merged.push(child);

@@ -1,18 +1,19 @@
-//! Pages that are to be written or sent.
+//! A selection of pages to write or send.
 
 use super::{Key, Leaf, Lsn, Page, Pages};
 use std::ops::ControlFlow;
 
-/// Pages in their order, as often as they are wanted.
+/// A sequence of pages in key order that can be traversed repeatedly.
 #[derive(Clone, Copy)]
 pub enum Chosen<'a> {
     Picked(&'a [Page]),
-    /// What of a state was last changed after an LSN; 0: all of it. What is in files only is read from there each time.
+    /// The pages of a state that changed after an LSN, or all pages for LSN 0. Unloaded pages are read from disk on
+    /// each traversal.
     Since(&'a Pages, Lsn),
 }
 
 impl Chosen<'_> {
-    /// Calls `visit` with each page and its range (`None`: to the end of the keys), until it fails.
+    /// Calls `visit` with each page and its range (an end of `None` is unbounded), stopping at the first error.
     pub fn each<E>(
         self,
         mut visit: impl FnMut(&Key, Option<&Key>, &Leaf) -> Result<(), E>,
@@ -34,12 +35,12 @@ impl Chosen<'_> {
         }
     }
 
-    /// Bytes of them. Does not look further than this takes to reach `most`.
-    pub fn bytes(self, most: u64) -> u64 {
+    /// Returns the total size of the pages, but stops counting once it reaches `limit`.
+    pub fn bytes(self, limit: u64) -> u64 {
         let mut bytes = 0;
         let _ = self.each(|_, _, leaf| {
             bytes += leaf.bytes().len() as u64;
-            (bytes < most).then_some(()).ok_or(())
+            (bytes < limit).then_some(()).ok_or(())
         });
         bytes
     }

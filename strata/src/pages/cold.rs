@@ -1,7 +1,8 @@
-//! Pages that nobody wanted lately go where files have them, and come back when somebody does.
+//! Evicts pages that were not used recently. They are reloaded from checkpoint files on demand.
 //!
-//! A hand goes around the keys, subtree by subtree. What was used since it came by last stays for another round; what was changed
-//! since the files were written stays anyway. On its way the hand lets go of older files, so that their space on the disk is free.
+//! This is the CLOCK algorithm over subtrees. A subtree that was used since the hand last passed stays for another
+//! round, and one that changed since the files were written cannot be evicted. The sweep also drops references to older
+//! files, so that their disk space can be freed.
 
 use super::tree::{Child, Node};
 use super::unloaded::{Absent, PageSource, Unloaded};
@@ -9,15 +10,15 @@ use super::{Key, Lsn, Pages};
 use crate::bugs::{Bug, planted};
 use std::sync::Arc;
 
-/// Files that have a state as it was.
+/// The checkpoint files that back a state, and the eviction cursor.
 #[derive(Clone, Debug)]
 pub struct Files {
     pub source: Arc<dyn PageSource>,
-    /// Of its last change.
+    /// LSN of the state that the files hold.
     lsn: Lsn,
-    /// Where the hand is.
+    /// The position of the clock hand.
     hand: Key,
-    /// The hand did not go around yet since there are these.
+    /// Whether the hand has yet to complete a round since these files were set.
     new: bool,
 }
 
@@ -32,18 +33,18 @@ impl Files {
     }
 }
 
-/// A part of the hand's way.
+/// One step of the eviction sweep.
 struct Sweep<'a> {
     files: &'a Files,
     absent: &'a Arc<Absent>,
-    /// So many bytes are to go.
+    /// Bytes still to be evicted.
     surplus: u64,
-    /// So many subtrees are still to be looked at.
+    /// Number of subtrees that may still be examined.
     left: usize,
 }
 
 impl Pages {
-    /// From now on these files have all that was last changed up to `lsn`.
+    /// Declares that `source` holds all pages that last changed at or before `lsn`.
     pub fn are_in(&mut self, source: Arc<dyn PageSource>, lsn: Lsn) {
         self.files = Some(Files::new(source, lsn));
     }
@@ -57,8 +58,8 @@ impl Pages {
         self.counters.bytes.saturating_sub(self.absent.bytes())
     }
 
-    /// Lets pages go that are more than so many bytes. Looks at so many subtrees at the most; the next call goes on there.
-    pub fn keep_within(&mut self, bytes: u64, most: usize) {
+    /// Evicts pages in excess of `bytes`. Examines at most `max_subtrees`; the next call continues from there.
+    pub fn keep_within(&mut self, bytes: u64, max_subtrees: usize) {
         let surplus = self.bytes_in_memory().saturating_sub(bytes);
         let Some(files) = self.files.as_mut().filter(|files| files.new || surplus > 0) else {
             return;
@@ -67,17 +68,22 @@ impl Pages {
             files,
             absent: &self.absent,
             surplus,
-            left: most,
+            left: max_subtrees,
         };
-        let next = sweep.go(&mut self.root, None, &files.hand);
+        let next = sweep.sweep_children(&mut self.root, None, &files.hand);
         files.new &= next.is_some();
         files.hand = next.unwrap_or_else(|| Key::from([]));
     }
 }
 
 impl Sweep<'_> {
-    /// Goes through the children of a node from a key on; returns where it stopped, unless it came to the end.
-    fn go(&mut self, node: &mut Arc<Node>, high: Option<&Key>, from: &[u8]) -> Option<Key> {
+    /// Sweeps a node's children starting at key `from`. Returns where it stopped, or `None` if it reached the end.
+    fn sweep_children(
+        &mut self,
+        node: &mut Arc<Node>,
+        high: Option<&Key>,
+        from: &[u8],
+    ) -> Option<Key> {
         if !matches!(&**node, Node::Inner(_)) {
             return None;
         }
@@ -91,7 +97,7 @@ impl Sweep<'_> {
             if self.left == 0 {
                 return Some(child.low.clone());
             }
-            // What has pages right below it goes as one.
+            // A node directly above the leaves is evicted as a unit.
             let is_above = match &*child.node {
                 Node::Inner(below) => {
                     let first = below.children.first().map(|first| &*first.node);
@@ -100,28 +106,28 @@ impl Sweep<'_> {
                 Node::Leaf(_) | Node::Unloaded(_) => false,
             };
             if is_above {
-                let stopped = self.go(&mut child.node, end.as_ref(), from);
+                let stopped = self.sweep_children(&mut child.node, end.as_ref(), from);
                 if stopped.is_some() {
                     return stopped;
                 }
                 continue;
             }
             self.left -= 1;
-            self.look_at(child, end);
+            self.visit(child, end);
         }
         None
     }
 
-    fn look_at(&mut self, child: &mut Child, high: Option<Key>) {
+    fn visit(&mut self, child: &mut Child, high: Option<Key>) {
         let files = self.files;
         if let Node::Unloaded(part) = &*child.node
             && part.is_loaded()
             && !part.has_waiting()
             && !part.is_from(&files.source)
         {
-            // It needs its old files no more.
-            let (there, _) = part.take();
-            child.node = there;
+            // Replace the placeholder with its loaded pages, which releases the old files.
+            let (loaded, _) = part.take();
+            child.node = loaded;
             return;
         }
         if child.lsn > files.lsn && !planted(Bug::ChangedPageLetGo) {
@@ -129,16 +135,19 @@ impl Sweep<'_> {
         }
         let bytes = match &*child.node {
             Node::Unloaded(part) if part.has_waiting() => return,
-            Node::Unloaded(part) if !part.is_loaded() => match part.is_from(&files.source) {
-                true => return,
-                // The same content, in files that stay.
-                false => part.bytes(),
-            },
+            Node::Unloaded(part) if !part.is_loaded() => {
+                if part.is_from(&files.source) {
+                    return;
+                } else {
+                    // Point the placeholder at the current files, which have the same contents.
+                    part.bytes()
+                }
+            }
             Node::Unloaded(part) if self.surplus == 0 || part.used.take() => return,
             Node::Inner(inner) if self.surplus == 0 || inner.used.take() => return,
             Node::Leaf(_) if self.surplus == 0 => return,
-            there => {
-                let bytes = there.bytes();
+            loaded => {
+                let bytes = loaded.bytes();
                 self.surplus = self.surplus.saturating_sub(bytes);
                 bytes
             }

@@ -1,56 +1,56 @@
-//! One page: entries in the order of their keys, packed into one buffer.
+//! A single page: entries in key order, packed into one buffer.
 //!
 //! ```text
 //! entry    key length u16 | value length u32 | key | value
 //! ```
-//! Numbers are little-endian. The same bytes stand in memory and in checkpoint files.
+//! Numbers are little-endian. The format is the same in memory and in checkpoint files.
 
 use super::{Change, Key, Lsn, PAGE_BYTES, PageError};
 use std::sync::Arc;
 
 const HEAD: usize = 6;
-/// The longest key, in bytes.
+/// Maximum key length in bytes.
 pub const MAX_KEY: usize = u16::MAX as usize;
 
-/// A page and the position of its last change.
+/// A page and the LSN of its last change.
 #[derive(Clone, Debug)]
 pub struct Leaf {
     pub lsn: Lsn,
     entries: u32,
     bytes: Bytes,
-    /// Sum of the entries' hashes, where it was computed when the page was read.
+    /// Cached sum of the entries' hashes, if it was computed when the page was read.
     sum: Option<u128>,
 }
 
-/// The buffer: of its own, or a part of a block that was read from a file.
+/// A page's buffer: either owned, or a slice of a block that was read from a file.
 #[derive(Clone, Debug)]
 enum Bytes {
     Own(Vec<u8>),
     Part(Arc<Vec<u8>>, u32, u32),
 }
 
-/// What setting a key did.
+/// The result of setting a key.
 pub struct Put {
-    /// Length of the value that was there.
+    /// Length of the previous value.
     pub old: Option<usize>,
-    /// The entry is the last of the page.
+    /// Whether the entry is the last in the page.
     pub at_end: bool,
-    /// To be added to the sum of the state.
+    /// The amount to add to the state's checksum.
     pub sum: u128,
 }
 
-/// What came of changes to a page.
+/// The result of merging changes into a page.
 #[derive(Default)]
 pub struct Merged {
     pub pages: Vec<(Key, Leaf)>,
-    /// By so much there are more keys, and bytes of keys and values.
+    /// Change in the number of keys. `content` is the change in the bytes of keys and values.
     pub keys: i64,
     pub content: i64,
-    /// To be added to the sum of the state.
+    /// The amount to add to the state's checksum.
     pub sum: u128,
 }
 
-/// Where a key is, or belongs, in the buffer.
+/// A key's position in the buffer, or the position at which it would be inserted.
 enum Slot {
     At { start: usize, end: usize },
     Before(usize),
@@ -58,10 +58,10 @@ enum Slot {
 
 impl Leaf {
     pub fn empty(lsn: Lsn) -> Self {
-        Self::of(lsn, 0, Vec::new())
+        Self::from_bytes(lsn, 0, Vec::new())
     }
 
-    fn of(lsn: Lsn, entries: u32, bytes: Vec<u8>) -> Self {
+    fn from_bytes(lsn: Lsn, entries: u32, bytes: Vec<u8>) -> Self {
         Self {
             lsn,
             entries,
@@ -70,8 +70,8 @@ impl Leaf {
         }
     }
 
-    /// A page out of a part of a block, checked: whole entries, keys strictly ascending and within
-    /// `[low, high)`.
+    /// Creates a page from a slice of a block. Checks that the entries are complete and that the keys are strictly
+    /// ascending and within `[low, high)`.
     pub fn part(
         lsn: Lsn,
         block: &Arc<Vec<u8>>,
@@ -119,13 +119,13 @@ impl Leaf {
         self.entries == 0
     }
 
-    /// Sum of the hashes of all entries: the same for the same content, however it is cut into pages.
+    /// Returns the sum of the hashes of all entries. Sums over several pages do not depend on the page boundaries.
     pub fn sum(&self) -> u128 {
         self.sum
             .unwrap_or_else(|| self.packed().map(hash).fold(0, u128::wrapping_add))
     }
 
-    /// Each entry as it stands in the buffer.
+    /// Iterates over the encoded entries.
     fn packed(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.bytes();
         std::iter::from_fn(move || rest.split_off(..entry_len(rest)?))
@@ -138,13 +138,13 @@ impl Leaf {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        match self.place(key) {
+        match self.find_slot(key) {
             Slot::At { start, end } => Some(&self.bytes()[start + HEAD + key.len()..end]),
             Slot::Before(_) => None,
         }
     }
 
-    fn place(&self, key: &[u8]) -> Slot {
+    fn find_slot(&self, key: &[u8]) -> Slot {
         let bytes = self.bytes();
         let mut at = 0;
         while let Some(len) = entry_len(&bytes[at..]) {
@@ -162,7 +162,7 @@ impl Leaf {
         Slot::Before(at)
     }
 
-    /// The buffer, to be written to; a part of a block is copied out first.
+    /// Returns the buffer for writing, copying it first if it is a slice of a block.
     fn own(&mut self) -> &mut Vec<u8> {
         self.sum = None;
         if let Bytes::Part(..) = self.bytes {
@@ -170,16 +170,16 @@ impl Leaf {
         }
         match &mut self.bytes {
             Bytes::Own(bytes) => bytes,
-            Bytes::Part(..) => unreachable!("made its own above"),
+            Bytes::Part(..) => unreachable!("copied above"),
         }
     }
 
     /// Sets a key.
     pub fn put(&mut self, lsn: Lsn, key: &[u8], value: &[u8]) -> Put {
         self.lsn = lsn;
-        let place = self.place(key);
+        let find_slot = self.find_slot(key);
         let bytes = self.own();
-        let (start, end, old) = match place {
+        let (start, end, old) = match find_slot {
             Slot::At { start, end } => (start, end, Some(end - start - HEAD - key.len())),
             Slot::Before(at) => (at, at, None),
         };
@@ -201,18 +201,18 @@ impl Leaf {
         }
     }
 
-    /// The page after these changes, which are in the order of their keys, and cut into several where it has become too large:
-    /// each with its first key.
+    /// Returns the page with the given sorted changes applied, split into several if it is too large. Each page comes
+    /// with its first key.
     pub fn merge(&self, changes: &[Change<'_>]) -> Merged {
         let mut lsn = self.lsn;
         let mut merged = Merged::default();
         let mut bytes = Vec::with_capacity(self.bytes().len() + 64);
-        // Where each entry begins.
+        // The offset of each entry in the new buffer.
         let mut begins = Vec::with_capacity(self.len() + changes.len());
         let mut rest = self.bytes();
         for change in changes {
             lsn = lsn.max(change.lsn);
-            // What stands before it stays.
+            // Copy the entries before this change.
             let mut before = 0;
             let mut old = None;
             while let Some(len) = entry_len(&rest[before..]) {
@@ -254,13 +254,13 @@ impl Leaf {
             at += len;
         }
         bytes.extend_from_slice(rest);
-        merged.pages = cut(lsn, bytes, &begins);
+        merged.pages = split_into_pages(lsn, bytes, &begins);
         merged
     }
 
-    /// Removes a key; returns the length of its value and what the sum loses.
+    /// Removes a key. Returns the length of its value and the amount to subtract from the checksum.
     pub fn remove(&mut self, lsn: Lsn, key: &[u8]) -> Option<(usize, u128)> {
-        let Slot::At { start, end } = self.place(key) else {
+        let Slot::At { start, end } = self.find_slot(key) else {
             return None;
         };
         self.lsn = lsn;
@@ -271,8 +271,8 @@ impl Leaf {
         Some((end - start - HEAD - key.len(), lost))
     }
 
-    /// Cuts the page in two, near its middle, or near its end if it grows there; returns the key that the second
-    /// begins with, and the second. `None` if there is only one entry.
+    /// Splits the page near its middle, or near its end if `at_end` is set. Returns the second page and its first key,
+    /// or `None` if there is only one entry.
     pub fn split(&mut self, at_end: bool) -> Option<(Vec<u8>, Leaf)> {
         if self.entries < 2 {
             return None;
@@ -289,7 +289,7 @@ impl Leaf {
             before += 1;
         }
         let key = key_of(&bytes[at..]).to_vec();
-        let second = Leaf::of(self.lsn, self.entries - before, bytes[at..].to_vec());
+        let second = Leaf::from_bytes(self.lsn, self.entries - before, bytes[at..].to_vec());
         let bytes = self.own();
         bytes.truncate(at);
         bytes.shrink_to_fit();
@@ -297,14 +297,14 @@ impl Leaf {
         Some((key, second))
     }
 
-    /// Takes over the entries of the page that follows.
+    /// Appends the entries of the following page.
     pub fn absorb(&mut self, lsn: Lsn, next: &Leaf) {
         self.lsn = lsn;
         self.entries += next.entries;
         self.own().extend_from_slice(next.bytes());
     }
 
-    /// The entries within `[low, high)`, as a page of the same age.
+    /// Returns the entries within `[low, high)` as a page with the same LSN.
     pub fn clip(&self, low: &[u8], high: Option<&[u8]>) -> Leaf {
         let mut bytes = Vec::new();
         let mut entries = 0;
@@ -315,10 +315,10 @@ impl Leaf {
                 entries += 1;
             }
         }
-        Leaf::of(self.lsn, entries, bytes)
+        Leaf::from_bytes(self.lsn, entries, bytes)
     }
 
-    /// The same page in a buffer of its own, so that the block it was read from can go.
+    /// Copies the page into its own buffer, so that the block it was read from can be freed.
     pub fn detached(&self) -> Leaf {
         Leaf {
             bytes: Bytes::Own(self.bytes().to_vec()),
@@ -327,36 +327,36 @@ impl Leaf {
     }
 }
 
-/// Pages of about the same size, none of them too large unless it has one entry only.
-fn cut(lsn: Lsn, bytes: Vec<u8>, begins: &[usize]) -> Vec<(Key, Leaf)> {
+/// Splits a buffer into pages of about equal size. Only a page with a single entry may exceed the maximum.
+fn split_into_pages(lsn: Lsn, bytes: Vec<u8>, begins: &[usize]) -> Vec<(Key, Leaf)> {
     if bytes.len() <= PAGE_BYTES || begins.len() < 2 {
         let low = Key::from(if begins.is_empty() {
             &[][..]
         } else {
             key_of(&bytes)
         });
-        return vec![(low, Leaf::of(lsn, begins.len() as u32, bytes))];
+        return vec![(low, Leaf::from_bytes(lsn, begins.len() as u32, bytes))];
     }
-    // Three quarters full, so that the next entries have room.
+    // Fill pages to three quarters, to leave room for later entries.
     let wanted = bytes.len() / (bytes.len() / (PAGE_BYTES * 3 / 4)).max(2);
     let mut pages = Vec::new();
     let mut first = 0;
     for at in 1..=begins.len() {
         let end = begins.get(at + 1).copied().unwrap_or(bytes.len());
         let from = begins[first];
-        // The entry at `at` would make it too large, or there is none.
+        // End the page if the entry at `at` would make it too large, or if there are no more entries.
         if at == begins.len() || end - from > wanted.min(PAGE_BYTES) {
             let to = begins.get(at).copied().unwrap_or(bytes.len());
             let part = bytes[from..to].to_vec();
             let low = Key::from(key_of(&part));
-            pages.push((low, Leaf::of(lsn, (at - first) as u32, part)));
+            pages.push((low, Leaf::from_bytes(lsn, (at - first) as u32, part)));
             first = at;
         }
     }
     pages
 }
 
-/// Makes `bytes[start..end]` exactly `new` bytes long. Grows by little more than needed: pages are many.
+/// Resizes `bytes[start..end]` to `new` bytes. Reserves little extra capacity, because there are many pages.
 fn resize_gap(bytes: &mut Vec<u8>, start: usize, end: usize, new: usize) {
     let (len, old) = (bytes.len(), end - start);
     if new > old {
@@ -376,7 +376,7 @@ fn hash(entry: &[u8]) -> u128 {
     xxhash_rust::xxh3::xxh3_128(entry)
 }
 
-/// Length of the entry at the start, if it is whole.
+/// Returns the length of the first entry, if it is complete.
 fn entry_len(bytes: &[u8]) -> Option<usize> {
     let head = bytes.get(..HEAD)?;
     let key = u16::from_le_bytes([head[0], head[1]]) as usize;

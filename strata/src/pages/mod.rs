@@ -1,13 +1,14 @@
-//! The state as copy-on-write pages: what to capture, and what changed since when.
+//! The state as copy-on-write pages, with constant-time captures and change tracking.
 //!
-//! An ordered map of bytes to bytes, cut into pages of about [`PAGE_BYTES`], each with the LSN of its last change.
-//! Cloning [`Pages`] clones one reference: that is a capture, and it takes the same time for any size. What changed
-//! since *any* LSN is a walk that passes over every subtree that is older ([`Pages::changed_since`]), so one
-//! mechanism serves increments of checkpoints and images for any follower.
+//! [`Pages`] is an ordered map from bytes to bytes, split into pages of about [`PAGE_BYTES`]. Each page records the LSN
+//! of its last change. A *capture* is a point-in-time view: cloning [`Pages`] clones one reference, whatever the size.
+//! [`Pages::changed_since`] finds the changes since *any* LSN by skipping older subtrees, so one mechanism serves both
+//! incremental checkpoints and delta snapshots for any follower.
 //!
-//! [`leaf`] is one page, [`tree`] what holds them, [`overlay`] how a state comes out of pages of several ages,
-//! [`unloaded`] what stands for pages that are in files, [`cold`] how they go there. The sum of a state ([`Pages::sum`]) depends on
-//! its content only, not on how it is cut: two servers that applied the same log have the same sum.
+//! [`leaf`] implements one page and [`tree`] the tree above them. [`overlay`] assembles a state from pages of different
+//! ages. [`unloaded`] provides placeholders for pages that are on disk, and [`cold`] evicts pages. The checksum
+//! ([`Pages::sum`]) depends only on the contents and not on page boundaries, so two servers that applied the same log
+//! have the same checksum.
 
 mod bulk;
 mod chosen;
@@ -32,10 +33,10 @@ use tree::{Changed, Child, Node, Range};
 
 /// The position of a change in the replicated log.
 pub type Lsn = u64;
-/// A key, shared.
+/// A reference-counted key.
 pub type Key = Arc<[u8]>;
 
-/// A page that grows beyond this is cut in two, unless it holds one entry only.
+/// A page that grows beyond this size is split, unless it holds a single entry.
 pub const PAGE_BYTES: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,21 +51,21 @@ pub enum PageError {
     Gap { at: String },
 }
 
-/// An ordered map whose clone is a capture.
+/// An ordered copy-on-write map. Cloning it takes a point-in-time capture.
 #[derive(Clone, Debug)]
 pub struct Pages {
     root: Arc<Node>,
-    /// Of the last change.
+    /// LSN of the last change.
     lsn: Lsn,
     counters: Counters,
-    /// Those that most of it may be in.
+    /// The checkpoint files that back unloaded pages.
     files: Option<Files>,
     absent: Arc<Absent>,
-    /// Where parts begin that are not loaded yet, and for which changes wait.
+    /// First keys of the unloaded parts that have deferred changes.
     waits: Vec<Key>,
 }
 
-/// Sizes, kept up to date by every change.
+/// Size counters, updated on every change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     pub pages: u64,
@@ -72,15 +73,15 @@ pub struct Counters {
     pub bytes: u64,
     /// Sum of the hashes of all entries.
     pub sum: u128,
-    /// Pages are counted as changed if they were last changed up to here.
+    /// LSN of the last capture. A page modified after it counts as changed.
     captured: Lsn,
-    /// Pages changed since, and their bytes as they are now.
+    /// Number of pages changed since the last capture. `changed_bytes` is their current size.
     pub changed_pages: u64,
     pub changed_bytes: u64,
     late: Late,
 }
 
-/// By so much there are more keys, and bytes of keys and values, as changes were made that had waited.
+/// The change in key count and in key and value bytes that resulted from applying deferred changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Late {
     pub keys: i64,
@@ -95,21 +96,21 @@ impl Counters {
         }
     }
 
-    /// A page that was touched has another size.
+    /// Records a new size for a page that already counts as changed.
     fn resize(&mut self, before: usize, after: usize) {
         self.bytes = self.bytes + after as u64 - before as u64;
         self.changed_bytes = (self.changed_bytes + after as u64).saturating_sub(before as u64);
     }
 
-    /// A page that was touched is two.
+    /// Records the split of a changed page.
     fn split(&mut self) {
         self.pages += 1;
         self.changed_pages += 1;
     }
 
-    /// Two pages that were touched are one.
+    /// Records the merge of two changed pages.
     fn join(&mut self) {
-        // Pages that were loaded later may have been cut in two where parts meet.
+        // Saturate, because lazy loading may have split pages at part boundaries without counting them.
         self.pages = self.pages.saturating_sub(1);
         self.changed_pages = self.changed_pages.saturating_sub(1);
     }
@@ -141,7 +142,7 @@ impl Pages {
         Size { pages, bytes }
     }
 
-    /// What was found to be wrong with a part that was loaded late. Nothing that these pages say is to be used then.
+    /// Returns the corruption found in a lazily loaded part, if any. No result from these pages may be used after that.
     pub fn broken(&self) -> Option<&Broken> {
         self.files.as_ref()?.source.broken()
     }
@@ -151,7 +152,7 @@ impl Pages {
         self.lsn
     }
 
-    /// Counts changes anew from here on: everything up to `lsn` is part of a capture.
+    /// Resets the change counters, because everything up to `lsn` is now part of a capture.
     pub fn mark_captured(&mut self, lsn: Lsn) {
         self.counters.captured = lsn;
         self.counters.changed_pages = 0;
@@ -162,7 +163,7 @@ impl Pages {
         self.root.get(key)
     }
 
-    /// Sets a key; returns the length of the value it had. LSNs must not go back.
+    /// Sets a key and returns the length of its previous value. LSNs must not decrease.
     pub fn put(&mut self, lsn: Lsn, key: &[u8], value: &[u8]) -> Option<usize> {
         debug_assert!(key.len() <= MAX_KEY && lsn >= self.lsn);
         self.lsn = lsn;
@@ -178,17 +179,18 @@ impl Pages {
         old
     }
 
-    /// Makes the next change of this key as cheap as if no capture held its page. Changes nothing.
+    /// Copies the shared nodes on the path to `key`, so that its next change copies nothing. The contents do not
+    /// change.
     pub fn unshare(&mut self, key: &[u8]) {
         tree::unshare(&mut self.root, key, &mut self.counters);
     }
 
-    /// Whether changes wait for parts that are not loaded yet. Sizes and the sum lack them.
+    /// Returns whether changes are deferred until their parts are loaded. The sizes and the checksum exclude them.
     pub fn has_waiting(&self) -> bool {
         !self.waits.is_empty()
     }
 
-    /// Asks for the parts that changes wait for to be loaded first.
+    /// Requests that parts with deferred changes be loaded first.
     pub fn hurry(&mut self) {
         let Some(files) = &self.files else {
             return;
@@ -202,9 +204,9 @@ impl Pages {
         files.source.hurry(parts.collect());
     }
 
-    /// Takes in changes that waited, of so many parts at the most and none that is still to be loaded.
-    pub fn take_in(&mut self, most: usize) {
-        for _ in 0..most {
+    /// Applies the deferred changes of up to `max_parts` parts, stopping at one that is still being loaded.
+    pub fn take_in(&mut self, max_parts: usize) {
+        for _ in 0..max_parts {
             let Some(low) = self.waits.last() else {
                 return;
             };
@@ -217,14 +219,14 @@ impl Pages {
         }
     }
 
-    /// Takes in all changes that waited, and loads what has to be for them.
+    /// Applies all deferred changes, loading parts as necessary.
     pub fn take_in_all(&mut self) {
         for low in std::mem::take(&mut self.waits) {
             tree::load(&mut self.root, &low, &mut self.counters);
         }
     }
 
-    /// What changes that had waited did to the number and size of entries since this was last asked.
+    /// Returns the effect of deferred changes on the number and size of entries since the last call.
     pub fn take_late(&mut self) -> Late {
         std::mem::take(&mut self.counters.late)
     }
@@ -244,7 +246,7 @@ impl Pages {
         old
     }
 
-    /// Sum of the hashes of all entries, by content only. Kept up to date by every change.
+    /// Returns the sum of the hashes of all entries. It depends only on the contents and is updated on every change.
     pub fn sum(&self) -> u128 {
         self.counters.sum
     }
@@ -270,7 +272,7 @@ impl Pages {
         )
     }
 
-    /// The pages changed after `base`, in order; with `all`, the others too.
+    /// Returns the pages changed after `base` in key order, or every page if `all` is set.
     pub fn changed_since(&self, base: Lsn, all: bool) -> Vec<Page> {
         let mut pages = Vec::new();
         self.walk::<()>(
@@ -289,8 +291,8 @@ impl Pages {
         pages
     }
 
-    /// Visits pages in order from the one that holds `from` on. `wanted` may pass over subtrees by their range
-    /// (begin and end, `None`: no end) and highest LSN. Pages that are in files only stay there.
+    /// Visits pages in order, starting with the one that holds `from`. `wanted` can skip a subtree based on its key
+    /// range (an end of `None` is unbounded) and highest LSN. Unloaded pages are read but not cached.
     pub fn visit<B>(
         &self,
         from: &[u8],

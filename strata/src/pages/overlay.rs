@@ -1,7 +1,7 @@
-//! Pages laid over pages: how a state comes out of a chain of files, or out of what a leader sent.
+//! Overlays newer pages on older ones, to assemble a state from a checkpoint chain or from a leader's snapshot.
 //!
-//! A page says: *this is all that the key range holds*. Newer pages hide what is below them, wherever the older ones
-//! were cut, so nothing here depends on two servers cutting their pages alike.
+//! A page holds the *complete* contents of its key range. Newer pages hide older ones regardless of the older pages'
+//! boundaries, so two servers need not split their pages at the same keys.
 
 use super::cold::Files;
 use super::tree::{Child, FAN, Node};
@@ -35,12 +35,12 @@ impl Page {
         }
     }
 
-    /// The same page in a buffer of its own, so that the block it was read from can go.
+    /// Copies the page into its own buffer, so that the block it was read from can be freed.
     pub fn detached(&self) -> Self {
         Self::new(self.low.clone(), self.high.clone(), self.leaf().detached())
     }
 
-    /// What of it lies within a range, if anything does.
+    /// Returns the part of the page that lies within a range, if any.
     pub fn within(&self, low: &Key, high: Option<&Key>) -> Option<Page> {
         if ends_by(self.high.as_ref(), low) || ends_by(high, &self.low) {
             return None;
@@ -58,7 +58,7 @@ impl Page {
     }
 }
 
-/// Of a whole state.
+/// The size of a whole state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Size {
@@ -67,12 +67,12 @@ pub struct Size {
     pub bytes: u64,
 }
 
-/// A tree over these pages.
+/// Builds a tree over the given pages.
 pub(super) fn tree_over(pages: Vec<Page>) -> Child {
     above(pages.into_iter().map(Child::from).collect())
 }
 
-/// Puts nodes over these, as many levels as it takes to have one.
+/// Adds levels of inner nodes until a single root remains.
 pub(super) fn above(mut level: Vec<Child>) -> Child {
     while level.len() > 1 {
         let mut above = Vec::with_capacity(level.len() / (FAN * 3 / 4) + 1);
@@ -85,12 +85,12 @@ pub(super) fn above(mut level: Vec<Child>) -> Child {
     level.remove(0)
 }
 
-/// Whether `a`, the end of a range, comes before the key `b`; or at it.
+/// Returns whether the range end `a` is at or before the key `b`.
 fn ends_by(a: Option<&Key>, b: &[u8]) -> bool {
     a.is_some_and(|a| **a <= *b)
 }
 
-/// Lays `over` on `under`; both sorted and without overlaps, and so is the result.
+/// Overlays `over` on `under`. Both inputs and the result are sorted and free of overlaps.
 pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
     if over.is_empty() {
         return under;
@@ -117,7 +117,7 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
             if page.high.as_ref().is_some_and(|high| **high <= *next.low) {
                 break;
             }
-            // It begins within this page, or before it.
+            // `next` starts within this page or before it.
             if *next.low > *low {
                 let part = page.leaf().clip(&low, Some(&next.low));
                 out.push(Page::new(low.clone(), Some(next.low.clone()), part));
@@ -166,7 +166,7 @@ pub fn covers(pages: &[Page], low: &[u8], high: Option<&[u8]>) -> bool {
 }
 
 impl Pages {
-    /// A tree of these pages, which must follow each other without gap or overlap from the first key to the last.
+    /// Builds a tree from pages that cover the whole key space without gaps or overlaps.
     pub fn build(pages: Vec<Page>) -> Result<Self, PageError> {
         let gap = |at| PageError::Gap {
             at: String::from_utf8_lossy(at).into_owned(),
@@ -196,8 +196,8 @@ impl Pages {
         })
     }
 
-    /// A tree of parts that are to be loaded when they are wanted, each from its key to that of the next, with a share of the bytes.
-    /// What is said of the whole state is believed.
+    /// Builds a tree of parts that are loaded on demand. `lows` gives each part's first key and its relative share of
+    /// the bytes. `size` and `sum` are not verified.
     pub fn of_parts(
         lows: Vec<(Key, u64)>,
         source: Arc<dyn PageSource>,
@@ -215,7 +215,7 @@ impl Pages {
             let part = Unloaded::new(source.clone(), low.clone(), high, bytes, absent.clone());
             Child {
                 low,
-                // None of them was changed later; which one when is not known yet.
+                // An upper bound: the actual LSN is unknown until the part is loaded.
                 lsn,
                 node: Arc::new(Node::Unloaded(Box::new(part))),
             }

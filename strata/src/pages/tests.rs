@@ -15,7 +15,8 @@ fn content(pages: &Pages) -> Model {
     content
 }
 
-/// Changes both alike; every eighth change is a removal, some values are far larger than a page.
+/// Applies the same random change to the pages and the model. One in eight is a removal, and some values are much
+/// larger than a page.
 fn change(rng: &mut Pcg64Mcg, lsn: Lsn, keys: u64, pages: &mut Pages, model: &mut Model) {
     let key = format!("key{:05}", rng.next_u64() % keys).into_bytes();
     if rng.next_u64().is_multiple_of(8) {
@@ -33,7 +34,7 @@ fn change(rng: &mut Pcg64Mcg, lsn: Lsn, keys: u64, pages: &mut Pages, model: &mu
 }
 
 #[test]
-fn it_holds_what_an_ordered_map_holds_through_splits_and_merges() {
+fn matches_an_ordered_map_through_splits_and_merges() {
     let mut rng = Pcg64Mcg::seed_from_u64(1);
     let (mut pages, mut model) = (Pages::default(), Model::new());
     for lsn in 1..30_000 {
@@ -52,7 +53,7 @@ fn it_holds_what_an_ordered_map_holds_through_splits_and_merges() {
 }
 
 #[test]
-fn a_capture_stays_as_it_was() {
+fn a_capture_is_unaffected_by_later_changes() {
     let mut rng = Pcg64Mcg::seed_from_u64(2);
     let (mut pages, mut model) = (Pages::default(), Model::new());
     for lsn in 1..5_000 {
@@ -68,7 +69,7 @@ fn a_capture_stays_as_it_was() {
 }
 
 #[test]
-fn what_changed_since_any_lsn_laid_over_the_state_then_is_the_state_now() {
+fn overlaying_changes_on_an_old_capture_gives_the_current_state() {
     let mut rng = Pcg64Mcg::seed_from_u64(3);
     let (mut pages, mut model) = (Pages::default(), Model::new());
     let mut captures = vec![(0, pages.clone())];
@@ -89,8 +90,8 @@ fn what_changed_since_any_lsn_laid_over_the_state_then_is_the_state_now() {
 }
 
 #[test]
-fn pages_that_were_cut_otherwise_are_clipped_where_newer_ones_begin_and_end() {
-    // The same history, but one of the two is cut at other keys: its pages hold the values twice as long first.
+fn older_pages_with_different_boundaries_are_clipped() {
+    // Both maps get the same history, but one is first filled and emptied so that its page boundaries differ.
     let mut rng = Pcg64Mcg::seed_from_u64(4);
     for round in 0..50 {
         let (mut one, mut other, mut model) = (Pages::default(), Pages::default(), Model::new());
@@ -118,7 +119,7 @@ fn pages_that_were_cut_otherwise_are_clipped_where_newer_ones_begin_and_end() {
 }
 
 #[test]
-fn what_changed_is_counted_without_a_walk() {
+fn change_counters_match_the_changed_pages() {
     let mut rng = Pcg64Mcg::seed_from_u64(5);
     let (mut pages, mut model) = (Pages::default(), Model::new());
     for lsn in 1..5_000 {
@@ -127,7 +128,7 @@ fn what_changed_is_counted_without_a_walk() {
     pages.mark_captured(4_999);
     for lsn in 5_000..9_000 {
         match lsn {
-            // A few keys again and again, shorter and longer; then all sorts of changes, which split and join pages.
+            // First rewrite a few keys with varying lengths, then make random changes that split and merge pages.
             ..6_000 => {
                 let key = format!("key{:05}", lsn % 40).into_bytes();
                 let value = vec![b'x'; (lsn % 7 * 100) as usize];

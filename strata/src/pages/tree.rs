@@ -1,8 +1,7 @@
-//! The tree over the pages: wide, shallow, shared between captures.
+//! The wide, shallow tree above the pages, shared between captures.
 //!
-//! Nodes are behind reference counts. A change copies the nodes on its way that a capture still holds, and no
-//! others. Every reference to a child carries the highest LSN below it, so a walk for what changed since any LSN
-//! passes over whole subtrees.
+//! Nodes are reference counted. A change copies only those nodes on its path that a capture still holds. Every child
+//! reference carries the highest LSN in its subtree, so a search for changes since any LSN can skip whole subtrees.
 
 use super::bulk::Growth;
 use super::leaf::Put;
@@ -14,14 +13,15 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Most children of an inner node.
+/// Maximum number of children of an inner node.
 pub const FAN: usize = 64;
 
 #[derive(Clone, Debug)]
 pub enum Node {
     Leaf(Leaf),
     Inner(Inner),
-    /// In files, or loaded from there and not changed since. In a box, so that pages, which are many, take no more than they need.
+    /// A subtree that is on disk, or was loaded and has not changed since. Boxed to keep the far more numerous leaves
+    /// small.
     Unloaded(Box<Unloaded>),
 }
 
@@ -31,13 +31,13 @@ pub struct Inner {
     pub used: Used,
 }
 
-/// Whether something below was wanted since this was last asked.
+/// Records whether a subtree was accessed since the flag was last cleared.
 #[derive(Debug, Default)]
 pub struct Used(AtomicBool);
 
 impl Used {
     pub fn set(&self) {
-        // Only the first one writes, so that readers don't take the line from each other.
+        // Write only if the flag is clear, so that readers do not contend for the cache line.
         if !self.0.load(Ordering::Relaxed) {
             self.0.store(true, Ordering::Relaxed);
         }
@@ -56,15 +56,15 @@ impl Clone for Used {
 
 #[derive(Clone, Debug)]
 pub struct Child {
-    /// Where its range begins; it ends where the next one's begins.
+    /// Start of the child's range, which ends at the start of the next child's.
     pub low: Key,
-    /// Of the last change below.
+    /// LSN of the last change in the subtree.
     pub lsn: Lsn,
     pub node: Arc<Node>,
 }
 
 impl Child {
-    /// A node over these.
+    /// Creates an inner node with the given children.
     pub fn over(children: Vec<Child>) -> Self {
         Self {
             low: children[0].low.clone(),
@@ -84,10 +84,10 @@ impl From<Page> for Child {
     }
 }
 
-/// What a change did to the node it went through.
+/// The result of a change to a subtree.
 pub struct Changed {
     pub old: Option<usize>,
-    /// The node grew too large: its second half.
+    /// The second half of the node, if it had to be split.
     pub split: Option<Child>,
 }
 
@@ -113,7 +113,7 @@ impl Node {
         }
     }
 
-    /// Of the last change below. Not for one that is not loaded.
+    /// Returns the LSN of the last change in the subtree. Loads an unloaded node.
     pub fn lsn(&self) -> Lsn {
         match self {
             Node::Leaf(leaf) => leaf.lsn,
@@ -122,7 +122,7 @@ impl Node {
         }
     }
 
-    /// Bytes of the pages below that are in memory.
+    /// Returns the size in bytes of the subtree's pages that are in memory.
     pub fn bytes(&self) -> u64 {
         match self {
             Node::Leaf(leaf) => leaf.bytes().len() as u64,
@@ -132,7 +132,7 @@ impl Node {
         }
     }
 
-    /// Whether it is so small that it should go together with a neighbour, and its size.
+    /// Returns whether the node is small enough to merge with a neighbour, its size, and the maximum merged size.
     fn weight(&self) -> (bool, usize, usize) {
         match self {
             Node::Leaf(leaf) => {
@@ -154,8 +154,8 @@ impl Inner {
         after.min(self.children.len() - 1)
     }
 
-    /// Puts a small child together with a neighbour, if both fit into one.
-    fn mend(&mut self, at: usize, lsn: Lsn, counters: &mut Counters) {
+    /// Merges a small child with a neighbour if both fit into one node.
+    fn merge_small_child(&mut self, at: usize, lsn: Lsn, counters: &mut Counters) {
         let (small, size, limit) = self.children[at].node.weight();
         if !small || self.children.len() < 2 {
             return;
@@ -163,12 +163,12 @@ impl Inner {
         let first = if at > 0 { at - 1 } else { 0 };
         let other = if at > 0 { first } else { 1 };
         let (_, other_size, _) = self.children[other].node.weight();
-        // Parts that were loaded late may be deeper than their neighbours, or not be there yet.
-        let alike = matches!(
+        // Lazily loaded parts may be deeper than their neighbours, or not loaded yet.
+        let same_kind = matches!(
             (&*self.children[at].node, &*self.children[other].node),
             (Node::Leaf(_), Node::Leaf(_)) | (Node::Inner(_), Node::Inner(_))
         );
-        if !alike || (size > 0 && size + other_size > limit) {
+        if !same_kind || (size > 0 && size + other_size > limit) {
             return;
         }
         let second = self.children.remove(first + 1);
@@ -185,12 +185,12 @@ impl Inner {
             (Node::Inner(inner), Node::Inner(next)) => {
                 inner.children.extend(next.children.iter().cloned());
             }
-            _ => unreachable!("both are alike"),
+            _ => unreachable!("both nodes are of the same kind"),
         }
     }
 }
 
-/// The node for a change, loaded and held by nobody else. `grown` hears what changes that waited for it did.
+/// Loads the node and makes it unique, so that it can be modified. `grown` receives the effect of its deferred changes.
 pub fn own(node: &mut Arc<Node>, grown: impl FnOnce(&Growth)) -> &mut Node {
     if let Node::Unloaded(unloaded) = &**node {
         let (loaded, growth) = unloaded.take();
@@ -200,7 +200,7 @@ pub fn own(node: &mut Arc<Node>, grown: impl FnOnce(&Growth)) -> &mut Node {
     Arc::make_mut(node)
 }
 
-/// The node that stands for unloaded pages at this key, if there is one.
+/// Returns the placeholder for unloaded pages at this key, if there is one.
 pub fn unloaded<'a>(mut node: &'a Arc<Node>, key: &[u8]) -> Option<&'a Arc<Node>> {
     loop {
         match &**node {
@@ -211,7 +211,7 @@ pub fn unloaded<'a>(mut node: &'a Arc<Node>, key: &[u8]) -> Option<&'a Arc<Node>
     }
 }
 
-/// Puts the pages at this key in the place of the node that stands for them.
+/// Replaces the placeholder at this key with its pages.
 pub fn load(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
     loop {
         let was_unloaded = match &**node {
@@ -229,7 +229,7 @@ pub fn load(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
     }
 }
 
-/// Copies what a capture still holds of the way to `key`, so that the next change there copies nothing.
+/// Copies the nodes on the path to `key` that a capture still holds, so that the next change there copies nothing.
 pub fn unshare(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
     loop {
         match own(node, |growth| counters.grow_late(growth)) {
@@ -296,7 +296,7 @@ pub fn put(
     }
 }
 
-/// The key must be there: nothing is copied for one that is not.
+/// Removes a key. The caller checks that it exists, so that no nodes are copied for an absent key.
 pub fn remove(
     node: &mut Arc<Node>,
     lsn: Lsn,
@@ -318,7 +318,7 @@ pub fn remove(
             let child = &mut inner.children[at];
             child.lsn = lsn;
             let old = remove(&mut child.node, lsn, key, counters);
-            inner.mend(at, lsn, counters);
+            inner.merge_small_child(at, lsn, counters);
             old
         }
     }
@@ -328,15 +328,15 @@ pub fn highest(children: &[Child]) -> Lsn {
     children.iter().map(|child| child.lsn).max().unwrap_or(0)
 }
 
-/// Where a walk stands: the range of a node.
+/// The key range of the node that a walk is visiting.
 #[derive(Clone, Copy)]
 pub struct Range<'a> {
     pub low: &'a Key,
     pub high: Option<&'a Key>,
 }
 
-/// Visits the pages in order whose range ends after `from` and that `wanted` lets through; `wanted` sees the range and
-/// the highest LSN of a subtree first, so that it can be passed over. With `keep`, what has to be loaded for it stays.
+/// Visits, in order, the pages whose range ends after `from` and that `wanted` accepts. `wanted` first sees the range
+/// and highest LSN of each subtree, so that it can skip it. If `keep` is set, loaded pages stay in memory.
 pub fn walk<B>(
     node: &Arc<Node>,
     range: Range<'_>,

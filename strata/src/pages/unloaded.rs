@@ -1,7 +1,7 @@
-//! Parts of a state that are in files: each is loaded when something in it is wanted.
+//! Placeholders for parts of a state that are on disk. Each part is loaded on first access.
 //!
-//! Changes to a part that nobody has loaded yet wait with it, so that a log can be applied without reading all that it touches.
-//! They are made when the part is loaded, and counted ([`Growth`]) when a tree takes the result in.
+//! Changes to an unloaded part are deferred, so that a log can be replayed without reading every page that it touches.
+//! They are applied when the part is loaded, and counted ([`Growth`]) when a tree adopts the result.
 
 use super::bulk::{Change, Growth, changed};
 use super::overlay::{Page, tree_over};
@@ -11,29 +11,29 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// What proved to be wrong with a state.
+/// Corruption found in a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
     pub what: String,
-    /// All that can't be read because of it, with its end (`None`: that of the keys); `None`: that is not known.
+    /// The unreadable key range (an end of `None` is unbounded), or `None` if it is unknown.
     pub range: Option<(Key, Option<Key>)>,
 }
 
-/// Where such parts come from.
+/// The source from which unloaded parts are read.
 pub trait PageSource: fmt::Debug + Send + Sync {
-    /// The pages of a range, which follow each other without gap from its beginning to its end.
+    /// Loads pages that cover the range without gaps.
     fn load(&self, low: &Key, high: Option<&Key>) -> Vec<Page>;
-    /// What was found to be wrong with a part. The state is not to be used any more then.
+    /// Returns the corruption found in any part. The state must not be used after that.
     fn broken(&self) -> Option<&Broken>;
-    /// Whether all parts are being loaded, whoever wants them.
+    /// Returns whether all parts are being loaded in the background.
     fn is_loading(&self) -> bool;
-    /// Whether a part that was loaded for whatever reason is to stay in memory.
+    /// Returns whether every part stays in memory once it is loaded.
     fn keeps_all(&self) -> bool;
-    /// Changes wait for these parts: they are to be loaded before others.
+    /// Requests that these parts, which have deferred changes, be loaded first.
     fn hurry(&self, parts: Vec<Part>);
 }
 
-/// Bytes of a state's pages that are in files only.
+/// Number of bytes of a state's pages that are only on disk.
 #[derive(Debug, Default)]
 pub struct Absent(AtomicU64);
 
@@ -43,13 +43,13 @@ impl Absent {
     }
 }
 
-/// What files have of a range. Trees that have it in common share one.
+/// The on-disk contents of a key range, shared by all trees that contain it.
 #[derive(Debug)]
 struct Stored {
     source: Arc<dyn PageSource>,
     low: Key,
     high: Option<Key>,
-    /// Of its pages, about.
+    /// Approximate size of the pages.
     bytes: u64,
     absent: Arc<Absent>,
     node: OnceLock<Arc<Node>>,
@@ -60,7 +60,7 @@ impl Stored {
         tree_over(self.source.load(&self.low, self.high.as_ref())).node
     }
 
-    /// Whoever comes while it is loaded waits for it.
+    /// Loads the subtree once. Concurrent callers block until it is loaded.
     fn node(&self) -> &Arc<Node> {
         self.node.get_or_init(|| {
             let node = self.read();
@@ -78,15 +78,15 @@ impl Drop for Stored {
     }
 }
 
-/// In the place of a subtree.
+/// A placeholder for a subtree.
 #[derive(Clone, Debug)]
 pub struct Unloaded {
     stored: Arc<Stored>,
-    /// Later changes that are still to be made, by key.
+    /// Deferred changes, sorted by key.
     waiting: Vec<Waiting>,
-    /// See [`changed`].
+    /// LSN of the last capture, passed to [`changed`].
     captured: Lsn,
-    /// The subtree with them.
+    /// The subtree with the deferred changes applied.
     changed: OnceLock<(Arc<Node>, Growth)>,
     pub used: Used,
 }
@@ -99,7 +99,7 @@ struct Waiting {
 }
 
 impl Unloaded {
-    /// `bytes`: of its pages, about.
+    /// Creates a placeholder for approximately `bytes` of pages.
     pub fn new(
         source: Arc<dyn PageSource>,
         low: Key,
@@ -138,29 +138,32 @@ impl Unloaded {
         })
     }
 
-    /// The subtree as it is now.
+    /// Returns the current subtree, loading it if necessary.
     pub fn node(&self) -> &Arc<Node> {
         self.used.set();
-        match self.waiting.is_empty() {
-            true => self.stored.node(),
-            false => &self.changed().0,
+        if self.waiting.is_empty() {
+            self.stored.node()
+        } else {
+            &self.changed().0
         }
     }
 
-    /// The same for whoever wants it once: it need not stay in memory.
+    /// Like [`Self::node`], for a single use: the subtree is not necessarily kept in memory.
     pub fn read(&self) -> Arc<Node> {
         let stays = self.is_loaded() || self.has_waiting() || self.stored.source.keeps_all();
-        match stays {
-            true => self.node().clone(),
-            false => self.stored.read(),
+        if stays {
+            self.node().clone()
+        } else {
+            self.stored.read()
         }
     }
 
-    /// The subtree for whoever puts it in the place of this, and what the changes that waited did to its size.
+    /// Returns the subtree that replaces this placeholder, and the effect of the deferred changes on its size.
     pub fn take(&self) -> (Arc<Node>, Growth) {
-        match self.waiting.is_empty() {
-            true => (self.stored.node().clone(), Growth::default()),
-            false => self.changed().clone(),
+        if self.waiting.is_empty() {
+            (self.stored.node().clone(), Growth::default())
+        } else {
+            self.changed().clone()
         }
     }
 
@@ -172,7 +175,7 @@ impl Unloaded {
         !self.waiting.is_empty()
     }
 
-    /// Whether somebody is about to load it.
+    /// Returns whether the background loader has yet to load this part.
     pub fn is_coming(&self) -> bool {
         !self.is_loaded() && self.stored.source.is_loading()
     }
@@ -185,7 +188,7 @@ impl Unloaded {
         self.stored.bytes
     }
 
-    /// Lets changes wait, which are in the order of their keys and later than those that wait already.
+    /// Defers changes. They must be sorted by key and newer than those already deferred.
     pub fn wait(&mut self, changes: &[Change<'_>], captured: Lsn) {
         let changes = changes.iter().map(|change| Waiting {
             key: change.key.into(),
@@ -202,23 +205,23 @@ impl Unloaded {
             same
         });
         self.captured = captured;
-        // Somebody who shared it may have made those from before.
+        // A tree that shared this node may have cached a result without the new changes.
         self.changed = OnceLock::new();
     }
 }
 
-/// A part that can be loaded by somebody who wants nothing in it.
+/// A handle for loading a part in the background.
 pub struct Part(pub(super) Arc<Node>);
 
 impl Part {
-    /// Makes the changes that wait for it, too.
+    /// Loads the part and applies its deferred changes.
     pub fn load(&self) {
         if let Node::Unloaded(unloaded) = &*self.0 {
             unloaded.take();
         }
     }
 
-    /// Only reads it, unless it is there already.
+    /// Reads the part to verify it, without caching it. Does nothing if it is already loaded.
     pub fn check(&self) {
         if let Node::Unloaded(unloaded) = &*self.0
             && !unloaded.is_loaded()

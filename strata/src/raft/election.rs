@@ -1,4 +1,4 @@
-//! Becoming a leader, and knowing when one no longer is (Raft, sections 5.2 and 5.4.1; thesis 6.2, 9.6).
+//! Leader election, pre-vote and check-quorum (Raft, sections 5.2 and 5.4.1; thesis 6.2, 9.6).
 
 use super::{ChangeOutcome, Impossible, Message, Progress, Raft, Role, lease, read};
 use crate::bugs::{Bug, planted};
@@ -9,40 +9,41 @@ impl Raft {
     pub(super) fn tick_election(&mut self) -> Result<(), Impossible> {
         self.ticks_since_election += 1;
         self.tick_suspicion();
-        // Who decides alone need not wait for others to fall silent, but for the lease that the last leader may hold:
-        // it may have led more members than are left.
+        // A sole voter need not wait for an election timeout. It must still wait out any lease, because the last leader
+        // may have led a larger cluster.
         let alone = self.members().has_quorum(|id| id == self.config.id);
-        let waits = self.ticks_since_election < self.waits_for() && !alone;
+        let waits = self.ticks_since_election < self.randomized_timeout() && !alone;
         if waits || self.is_bound_by_lease() || self.receiving.installing.is_some() {
             return Ok(());
         }
-        if !self.configs.may_stand(self.config.id, self.log.commit) {
-            // It stands for nothing, but says that it hears nobody.
+        if !self.configs.may_campaign(self.config.id, self.log.commit) {
+            // This server cannot campaign, but it stops reporting a leader.
             self.become_follower(None);
             return Ok(());
         }
-        // Ask first whether an election could be won: a server that was away must not depose a leader
-        // merely by its higher term.
-        match self.role == Role::PreCandidate && self.is_in_a_hurry() {
-            // Asked again so soon, who agreed a moment ago still does.
-            true => self.votes.retain(|_, granted| *granted),
-            false => self.votes.clear(),
+        // Run a pre-vote first, so that a server that was disconnected cannot depose a leader just by having a higher
+        // term.
+        if self.role == Role::PreCandidate && self.in_fast_failover() {
+            // In a fast retry, the pre-votes granted a moment ago still count.
+            self.votes.retain(|_, granted| *granted)
+        } else {
+            self.votes.clear()
         }
         self.leader = None;
         self.role = Role::PreCandidate;
-        self.ask_for_votes(true, false)
+        self.request_votes(true, false)
     }
 
-    /// Asks those who vote in the membership that holds here. Whether they think so too does not matter: a learner
-    /// may have been promoted without having heard of it.
-    fn ask_for_votes(&mut self, pre: bool, transfer: bool) -> Result<(), Impossible> {
-        self.reset_wait();
+    /// Requests votes from the voters of this server's membership. The recipients' own view does not matter: a learner
+    /// may have been promoted without knowing it.
+    fn request_votes(&mut self, pre: bool, transfer: bool) -> Result<(), Impossible> {
+        self.reset_election_timer();
         if !pre {
             self.votes.clear();
         }
-        // Who has ended will hardly answer.
-        let ended = self.leaderless.and_then(|leaderless| leaderless.ended);
-        self.votes.extend(ended.map(|ended| (ended, false)));
+        // Count a leader that is suspected to have crashed as a rejection.
+        let crashed = self.leaderless.and_then(|leaderless| leaderless.crashed);
+        self.votes.extend(crashed.map(|crashed| (crashed, false)));
         let term = if pre { self.term + 1 } else { self.term };
         let (last_index, last_term) = (self.log.last(), self.log.last_term());
         for peer in self.peers() {
@@ -59,8 +60,8 @@ impl Raft {
             if pre {
                 self.send(peer, message);
             } else {
-                // The own vote must be durable before anybody is asked for theirs.
-                self.promise(peer, message);
+                // This server's own vote must be durable before it requests others.
+                self.send_when_durable(peer, message);
             }
         }
         let own = Message::VoteReply {
@@ -71,7 +72,7 @@ impl Raft {
         if pre {
             self.receive_vote_reply(self.config.id, term, true, true)
         } else {
-            self.promise(self.config.id, own);
+            self.send_when_durable(self.config.id, own);
             Ok(())
         }
     }
@@ -80,7 +81,7 @@ impl Raft {
         self.set_term(self.term + 1);
         self.vote = Some(self.config.id);
         self.role = Role::Candidate;
-        self.ask_for_votes(false, transfer)
+        self.request_votes(false, transfer)
     }
 
     fn become_leader(&mut self) -> Result<(), Impossible> {
@@ -98,9 +99,9 @@ impl Raft {
             .peers()
             .map(|peer| (peer, Progress::new(next)))
             .collect();
-        // Entries of earlier terms commit only together with one of this term (Raft, 5.4.2). The very first entry of
-        // a cluster is its membership, so that no server's configuration matters after that. A cluster that has no name
-        // yet gets one: the same members once more, with it.
+        // Entries from earlier terms commit only together with one from this term (Raft, 5.4.2). A cluster's first
+        // entry is its membership, so the servers' static configuration is irrelevant afterwards. If the cluster has no
+        // ID yet, the same membership is appended again with one.
         let unnamed = self.members().cluster.is_none() && self.config.cluster.is_some();
         if self.log.last() == 0 || unnamed {
             let members = Membership {
@@ -114,25 +115,28 @@ impl Raft {
         Ok(())
     }
 
-    /// Goes back to following, in this term, whoever leads it.
+    /// Becomes a follower in the current term.
     pub(super) fn become_follower(&mut self, leader: Option<ServerId>) {
         self.end_change(ChangeOutcome::LeadershipLost);
         self.role = Role::Follower;
         self.leader = leader;
-        self.asked_early = None;
+        self.deferred_vote_request = None;
         self.silences.forget();
         if leader.is_some() {
             self.leaderless = None;
         }
         self.progress.clear();
         self.reads = read::Reads::default();
-        self.reset_wait();
+        self.reset_election_timer();
     }
 
-    /// A message that only a leader of this term sends.
+    /// Records that a message arrived from the leader of the current term.
     pub(super) fn follow(&mut self, leader: ServerId) -> Result<(), Impossible> {
         if self.role == Role::Leader {
-            return Err(Impossible(format!("{leader} leads term {} too", self.term)));
+            return Err(Impossible(format!(
+                "{leader} is also the leader of term {}",
+                self.term
+            )));
         }
         if self.role != Role::Follower || self.leader != Some(leader) {
             self.become_follower(Some(leader));
@@ -152,21 +156,22 @@ impl Raft {
         self.hard_state_changed = true;
     }
 
-    /// The term rule; false if the message is not for this term.
+    /// Applies Raft's rules for terms. Returns false if the message must be ignored.
     pub(super) fn accept_term(&mut self, from: ServerId, term: Term, message: &Message) -> bool {
         if term > self.term {
             match message {
-                // Somebody who has a leader that it hears does not help to depose it.
+                // A server that is in contact with a leader does not help to depose it.
                 Message::VoteRequest {
                     transfer: false,
                     pre,
                     ..
-                } if self.hears_leader() => {
-                    // It may know already that the leader has ended, and this server learn it next.
-                    self.asked_early = pre.then(|| (from, message.clone()));
+                } if self.has_live_leader() => {
+                    // The sender may already know that the leader crashed. Keep the request in case this server finds
+                    // out next.
+                    self.deferred_vote_request = pre.then(|| (from, message.clone()));
                     return false;
                 }
-                // These speak of a term that nobody has yet.
+                // Pre-votes carry a term that has not started yet.
                 Message::VoteRequest { pre: true, .. }
                 | Message::VoteReply {
                     pre: true,
@@ -187,7 +192,7 @@ impl Raft {
         }
         if term < self.term {
             match message {
-                // A leader of an earlier term, or a server that asks for votes in one, learns of this one.
+                // Tell a stale leader or candidate about the current term.
                 message if message.claims_to_lead() => {
                     let (term, round) = (self.term, 0);
                     let reply = Message::HeartbeatReply { term, round };
@@ -208,17 +213,17 @@ impl Raft {
         true
     }
 
-    fn hears_leader(&self) -> bool {
+    fn has_live_leader(&self) -> bool {
         match self.role {
             Role::Leader => true,
             _ => {
-                let heard = self.ticks_since_election < self.patience();
+                let heard = self.ticks_since_election < self.election_timeout();
                 (self.leader.is_some() && heard) || self.is_bound_by_lease()
             }
         }
     }
 
-    /// Anybody is answered, also one that does not belong here: it knows by which membership it counts.
+    /// Responds to a vote request, even from a non-member: the candidate knows which membership it counts votes by.
     pub(super) fn receive_vote_request(&mut self, from: ServerId, request: &Message) {
         let &Message::VoteRequest {
             term,
@@ -234,25 +239,25 @@ impl Raft {
         let up_to_date =
             planted(Bug::VoteForShorterLog) || last >= (self.log.last_term(), self.log.last());
         if pre {
-            let granted = term > self.term && up_to_date && !self.hears_leader();
+            let granted = term > self.term && up_to_date && !self.has_live_leader();
             let term = if granted { term } else { self.term };
             self.send(from, Message::VoteReply { term, pre, granted });
             return;
         }
         let bound = !transfer && self.is_bound_by_lease();
-        let in_haste = planted(Bug::SecondVoteInHaste) && self.leaderless.is_some();
-        let unbound = in_haste || self.vote.is_none_or(|vote| vote == from);
+        let votes_twice = planted(Bug::SecondVoteInHaste) && self.leaderless.is_some();
+        let unbound = votes_twice || self.vote.is_none_or(|vote| vote == from);
         let free = unbound && self.leader.is_none() && !bound;
         let granted = free && up_to_date;
         if granted {
             self.vote = Some(from);
             self.hard_state_changed = true;
-            // Whoever asked has its time to win.
+            // Give the candidate time to win.
             self.ticks_since_election = 0;
-            let hurried = self.is_in_a_hurry();
+            let was_fast_failover = self.in_fast_failover();
             self.leaderless = None;
-            if hurried {
-                self.reset_wait();
+            if was_fast_failover {
+                self.reset_election_timer();
             }
         }
         let reply = Message::VoteReply { term, pre, granted };
@@ -261,7 +266,7 @@ impl Raft {
             self.send(from, reply);
             return;
         }
-        self.promise(from, reply);
+        self.send_when_durable(from, reply);
     }
 
     pub(super) fn receive_vote_reply(
@@ -271,18 +276,18 @@ impl Raft {
         pre: bool,
         granted: bool,
     ) -> Result<(), Impossible> {
-        let (role, asked) = if pre {
+        let (role, requested_term) = if pre {
             (Role::PreCandidate, self.term + 1)
         } else {
             (Role::Candidate, self.term)
         };
-        if self.role != role || (granted && term != asked) {
+        if self.role != role || (granted && term != requested_term) {
             return Ok(());
         }
         self.votes.insert(from, granted);
-        let said = |id, what| self.votes.get(&id) == Some(&what);
-        let won = self.members().has_quorum(|id| said(id, true));
-        let lost = !self.members().has_quorum(|id| !said(id, false));
+        let voted = |id, what| self.votes.get(&id) == Some(&what);
+        let won = self.members().has_quorum(|id| voted(id, true));
+        let lost = !self.members().has_quorum(|id| !voted(id, false));
         if won && pre {
             self.become_candidate(false)
         } else if won {
@@ -295,20 +300,20 @@ impl Raft {
         }
     }
 
-    /// Whether this leader and the followers of which this holds are a majority.
+    /// Returns whether this leader and the followers that satisfy `holds` form a quorum.
     pub(super) fn has_quorum_with(&self, holds: impl Fn(&Progress) -> bool) -> bool {
         self.members()
             .has_quorum(|id| id == self.config.id || self.progress.get(&id).is_some_and(&holds))
     }
 
-    /// A leader that a majority does not answer steps down: its clients must not wait for it, and its
-    /// term ends where another's can begin.
+    /// Steps down if a majority has not responded, so that clients stop waiting for this leader and another can be
+    /// elected.
     pub(super) fn check_quorum(&mut self) {
-        let answered = self.has_quorum_with(|follower| follower.active);
+        let has_majority = self.has_quorum_with(|follower| follower.active);
         for follower in self.progress.values_mut() {
             follower.was_active = std::mem::take(&mut follower.active);
         }
-        if !answered {
+        if !has_majority {
             self.lost_majority();
         }
     }

@@ -23,12 +23,12 @@ impl Raft {
         commit: Index,
     ) -> Result<(), Impossible> {
         if self.receiving.installing.is_some() && self.lost.is_none() {
-            // The log is about to be replaced; the leader will ask again.
+            // The log is about to be replaced. The leader will retry.
             return Ok(());
         }
-        self.refuse_contradiction(from, (prev_index, prev_term), &entries)?;
+        self.check_committed_entries(from, (prev_index, prev_term), &entries)?;
         if prev_index < self.log.commit {
-            // What is committed agrees with the leader's log: only what follows is of interest.
+            // Committed entries match the leader's log, so skip them.
             let known = (self.log.commit - prev_index).min(entries.len() as u64);
             entries.drain(..known as usize);
             if known == 0 || entries.is_empty() {
@@ -52,7 +52,7 @@ impl Raft {
             match self.log.term(entry.index) {
                 Some(term) if term == entry.term && !planted(Bug::TruncateWithoutConflict) => {}
                 Some(_) => {
-                    self.take_back(entry.index)?;
+                    self.truncate_log(entry.index)?;
                     self.put(entry)?;
                 }
                 None if entry.index == self.log.last() + 1 => self.put(entry)?,
@@ -69,9 +69,10 @@ impl Raft {
         Ok(())
     }
 
-    /// No leader lacks what is committed (Raft, 5.4). One that sends something else in its place would, sooner or
-    /// later, spread it; as long as the terms are known here, that is noticed.
-    fn refuse_contradiction(
+    /// Fails if the leader's entries conflict with committed ones. A leader has every committed entry (Raft, 5.4), and
+    /// one that does not would eventually spread its wrong log. Only entries whose terms are still known here can be
+    /// checked.
+    fn check_committed_entries(
         &self,
         from: ServerId,
         prev: (Index, Term),
@@ -88,7 +89,7 @@ impl Raft {
             // The term before the first entry of a log may be unknown; it is 0 then.
             if own != term && own != 0 && term != 0 {
                 return Err(Impossible(format!(
-                    "{from} leads term {} with entry {index} of term {term}, committed here in term {own}",
+                    "{from} is the leader of term {} and sent entry {index} of term {term}, committed here in term {own}",
                     self.term
                 )));
             }
@@ -96,7 +97,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Promises that the log agrees up to `matched`, and commits as far as the leader has.
+    /// Acknowledges the log up to `matched` once it is durable, and advances the commit index.
     fn acknowledge(&mut self, from: ServerId, matched: Index, commit: Index) {
         self.stop_receiving();
         self.reply_append(from, AppendResult::Matched { index: matched });
@@ -105,7 +106,7 @@ impl Raft {
 
     fn reply_append(&mut self, to: ServerId, result: AppendResult) {
         let term = self.term;
-        self.promise(to, Message::AppendReply { term, result });
+        self.send_when_durable(to, Message::AppendReply { term, result });
     }
 
     pub(super) fn receive_heartbeat(&mut self, from: ServerId, commit: Index, round: u64) {
@@ -115,6 +116,6 @@ impl Raft {
         let term = self.term;
         let reply = Message::HeartbeatReply { term, round };
         self.send(from, reply);
-        self.ask_for_image(from);
+        self.request_snapshot(from);
     }
 }

@@ -66,7 +66,7 @@ impl Raft {
         Ok(index)
     }
 
-    /// Sends what a follower lacks, as far as its window allows.
+    /// Sends a follower the entries that it is missing, as far as its in-flight window allows.
     pub(super) fn send_entries(&mut self, to: ServerId) {
         let Some(follower) = self.progress.get_mut(&to) else {
             return;
@@ -77,7 +77,7 @@ impl Raft {
         ) {
             let prev_index = follower.next - 1;
             let Some(prev_term) = self.log.term(prev_index) else {
-                // What it needs is gone: the image has it (Raft, section 7).
+                // The entries were compacted, so send a snapshot (Raft, section 7).
                 self.begin_transfer(to);
                 return;
             };
@@ -92,7 +92,7 @@ impl Raft {
             let bytes = entries.iter().map(|entry| entry.data.len()).sum();
             follower.sent(last, bytes);
             let commit = self.log.commit;
-            follower.told = commit.min(last);
+            follower.sent_commit = commit.min(last);
             self.ready.send.push((
                 to,
                 Message::Append {
@@ -109,7 +109,7 @@ impl Raft {
         }
     }
 
-    /// Asks a follower whether it really has everything that was sent, and tells it what is committed.
+    /// Sends an empty append, which confirms that the follower has everything sent so far and carries the commit index.
     fn send_empty(&mut self, to: ServerId) {
         let Some(follower) = self.progress.get_mut(&to) else {
             return;
@@ -117,7 +117,7 @@ impl Raft {
         let prev_index = follower.next - 1;
         if let Some(prev_term) = self.log.term(prev_index) {
             let commit = self.log.commit;
-            follower.told = commit.min(prev_index);
+            follower.sent_commit = commit.min(prev_index);
             let append = Message::Append {
                 term: self.term,
                 prev_index,
@@ -129,15 +129,15 @@ impl Raft {
         }
     }
 
-    /// Tells a follower at once of what it could apply: clients of its server wait for it. Nothing is sent
-    /// where entries, which tell the same, are about to be.
-    fn tell_commit(&mut self, to: ServerId) {
-        let news = self.progress.get(&to).is_some_and(|follower| {
+    /// Sends a new commit index immediately, because the follower's clients are waiting for it. Sends nothing if
+    /// entries, which also carry the commit index, are about to be sent.
+    fn send_commit(&mut self, to: ServerId) {
+        let advanced = self.progress.get(&to).is_some_and(|follower| {
             matches!(follower.flow, Flow::Replicate { .. })
                 && follower.next > self.log.last()
-                && self.log.commit.min(follower.next - 1) > follower.told
+                && self.log.commit.min(follower.next - 1) > follower.sent_commit
         });
-        if news {
+        if advanced {
             self.send_empty(to);
         }
     }
@@ -159,40 +159,41 @@ impl Raft {
                         "{from} has entry {index}, this leader's last is {last}"
                     )));
                 }
-                let news = follower.acknowledge(index);
+                let advanced = follower.acknowledge(index);
                 match follower.flow {
                     Flow::Probe { .. } => follower.replicate(),
-                    // It reconnects to the log that is still here, whatever brought it there.
+                    // The follower has caught up with the retained log, with or without the snapshot.
                     Flow::Snapshot(_) if follower.matched + 1 >= self.log.first() => {
                         follower.replicate()
                     }
                     _ => {}
                 }
-                if news {
+                if advanced {
                     self.advance_commit()?;
                 }
                 self.send_entries(from);
-                self.tell_commit(from);
-                self.hand_over();
+                self.send_commit(from);
+                self.send_timeout_now_if_ready();
                 if self.pending.is_some() {
-                    self.follow_change()?;
+                    self.advance_change()?;
                 }
             }
             AppendResult::Conflict { at, last, term } => {
                 match follower.flow {
-                    // An answer to an older question.
+                    // Ignore a response to an earlier request.
                     Flow::Probe { .. } if at != follower.next - 1 => return Ok(()),
                     Flow::Replicate { .. } if at <= follower.matched => return Ok(()),
                     Flow::Snapshot(_) => return Ok(()),
                     _ => {}
                 }
-                // Skip in one step what can't agree: entries of terms that the follower does not have.
+                // Skip all entries from terms that the follower does not have, since they cannot match.
                 let agree = self
                     .log
                     .last_not_after(last.min(at.saturating_sub(1)), term);
                 if at <= follower.matched {
-                    // It lost what it had acknowledged, which only a sync policy other than `always` allows.
-                    // Counting less is safe; insisting would ask it the same for ever.
+                    // The follower lost entries that it had acknowledged, which is possible with sync policies other
+                    // than `always`. Lowering the match index is safe; keeping it would repeat the same request
+                    // forever.
                     follower.matched = follower.matched.min(agree);
                 }
                 follower.probe();
@@ -224,11 +225,14 @@ impl Raft {
         self.confirm_reads();
     }
 
-    /// Commits what a majority has, if it is of this term (Raft, figure 8).
+    /// Commits the highest index that a quorum has stored, if its entry is from this term (Raft, figure 8).
     pub(super) fn advance_commit(&mut self) -> Result<(), Impossible> {
-        let stored = |id| match id == self.config.id {
-            true => self.log.stable,
-            false => self.matched(id),
+        let stored = |id| {
+            if id == self.config.id {
+                self.log.stable
+            } else {
+                self.matched(id)
+            }
         };
         let mut index = self.members().agreed(stored);
         if InternalBug::LearnerCountsAsVoter.is_planted() {
@@ -241,15 +245,15 @@ impl Raft {
         if index > self.log.commit && of_this_term {
             self.commit_to(index);
             self.admit_waiting_reads();
-            // Those who were removed, too: so they learn of it.
-            let told: Vec<ServerId> = self.progress.keys().copied().collect();
-            for peer in told {
-                self.tell_commit(peer);
+            // This includes removed servers, so that they learn of their removal.
+            let followers: Vec<ServerId> = self.progress.keys().copied().collect();
+            for peer in followers {
+                self.send_commit(peer);
             }
-            self.follow_change()?;
+            self.advance_change()?;
         } else {
-            // Committed before, but durable here only now.
-            self.hand_out();
+            // Entries that were already committed may have just become durable locally.
+            self.queue_committed();
         }
         Ok(())
     }

@@ -1,23 +1,23 @@
-//! Reads without a round, on the strength of a lease (Raft thesis, 6.4.1). An option: it trusts the clocks to run at
-//! about the same pace, which ReadIndex does not.
+//! Lease reads, which need no heartbeat round (Raft thesis, 6.4.1). They are optional because, unlike ReadIndex, they
+//! assume that clocks run at about the same rate.
 //!
-//! A server that answered a heartbeat helps nobody else to lead for an election timeout after that, and that timeout
-//! began after the heartbeat was *sent*. So a leader that a majority answered leads alone for that long after
-//! sending, less a margin for the clocks' drift, and may answer reads by itself. Time is what the caller says
-//! it is, never a count of ticks: a leader that was paused finds its lease run out.
+//! A server that responds to a heartbeat grants no votes for one election timeout, and that timeout starts after the
+//! heartbeat was *sent*. So once a majority has responded, no other leader can exist for that long after sending, minus
+//! a margin for clock drift, and the leader may serve reads locally. Leases use the caller's clock instead of a tick
+//! count, so a leader that was paused finds its lease expired.
 //!
-//! To keep the promise, a server that may have answered refuses its vote whatever else it has forgotten: its leader
-//! because of a higher term, or everything because of a restart. A hand-over breaks the promise with the
-//! leader's consent; such a leader has no lease for the rest of its term.
+//! A server that may have responded must withhold its vote even if it has forgotten the leader because of a higher term
+//! or a restart. A leadership transfer lifts this restriction with the leader's consent, so that leader holds no lease
+//! for the rest of its term.
 
 use super::{Raft, Role};
 use crate::bugs::InternalBug;
 use std::collections::VecDeque;
 
-/// When each round of heartbeats left.
+/// The send times of recent heartbeat rounds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lease {
-    /// Round and time, oldest first; only as far back as a lease lasts.
+    /// Round and send time, oldest first. Rounds older than the lease duration are dropped.
     sent: VecDeque<(u64, u64)>,
     given_up: bool,
 }
@@ -27,16 +27,16 @@ impl Lease {
         self.given_up = true;
     }
 
-    pub fn sent(&mut self, round: u64, now_ms: u64, lasts_ms: u64) {
+    pub fn sent(&mut self, round: u64, now_ms: u64, duration_ms: u64) {
         while self
             .sent
-            .pop_front_if(|(_, sent_ms)| *sent_ms + lasts_ms <= now_ms)
+            .pop_front_if(|(_, sent_ms)| *sent_ms + duration_ms <= now_ms)
             .is_some()
         {}
         self.sent.push_back((round, now_ms));
     }
 
-    /// When a round left; none if that is too long ago to matter.
+    /// Returns when a round was sent, or `None` if it is too old to matter.
     pub fn sent_ms(&self, round: u64) -> Option<u64> {
         let found = self
             .sent
@@ -47,9 +47,9 @@ impl Lease {
 }
 
 impl Raft {
-    /// Whether a majority is bound to this leader at this moment.
+    /// Returns whether this server is the leader and holds a valid lease.
     pub fn holds_lease(&self) -> bool {
-        let Some(lasts_ms) = self.config.lease_ms else {
+        let Some(duration_ms) = self.config.lease_ms else {
             return false;
         };
         if self.role != Role::Leader || self.lease.given_up {
@@ -62,20 +62,21 @@ impl Raft {
         }
         self.has_quorum_with(|follower| {
             let sent_ms = self.lease.sent_ms(follower.round);
-            sent_ms.is_some_and(|sent_ms| self.now_ms < sent_ms + lasts_ms)
+            sent_ms.is_some_and(|sent_ms| self.now_ms < sent_ms + duration_ms)
         })
     }
 
-    /// Whether this server may have promised, lately, to help nobody but the leader.
+    /// Returns whether a leader may still hold a lease that this server granted.
     pub(super) fn is_bound_by_lease(&self) -> bool {
         self.config.lease_ms.is_some() && self.ticks_since_heard < self.config.election_ticks
     }
 
-    /// The heartbeats that leave now are a round of their own, so that the lease can be told from them.
+    /// Starts a new round for the heartbeats about to be sent, so that their responses can extend the lease.
     pub(super) fn note_round(&mut self) {
-        if let Some(lasts_ms) = self.config.lease_ms {
+        if let Some(duration_ms) = self.config.lease_ms {
             self.reads.next_round();
-            self.lease.sent(self.reads.round(), self.now_ms, lasts_ms);
+            self.lease
+                .sent(self.reads.round(), self.now_ms, duration_ms);
         }
     }
 }

@@ -1,24 +1,23 @@
-//! The log as consensus sees it: the entries after the compacted part, and how far they are durable,
-//! committed and handed out.
+//! Raft's in-memory log: the entries after the compacted prefix, and the stable, commit and applied indexes.
 
 use super::Impossible;
 use crate::bugs::InternalBug;
 use crate::types::{Entry, Index, Term};
 use std::collections::VecDeque;
 
-/// What an entry costs besides its data, in bytes.
+/// Bytes that an entry occupies in addition to its data.
 const ENTRY_OVERHEAD: u64 = 32;
 
 #[derive(Clone, Debug)]
 pub struct Log {
-    /// The entry before the first one that is kept.
+    /// Index of the entry before the first retained one.
     base_index: Index,
     base_term: Term,
     entries: VecDeque<Entry>,
     pub commit: Index,
-    /// Everything up to here was handed out to be applied.
+    /// Highest index that was passed to the application.
     pub applied: Index,
-    /// Everything up to here is on this server's disk.
+    /// Highest index that is durable on this server.
     pub stable: Index,
 }
 
@@ -98,7 +97,7 @@ impl Log {
             .collect()
     }
 
-    /// The lowest index such that the entries after it, up to `to`, have at most so many bytes.
+    /// Returns the lowest index such that the entries after it, up to `to`, total at most `bytes`.
     pub fn lowest_within(&self, to: Index, bytes: u64) -> Index {
         let (mut index, mut sum) = (to.min(self.last()), 0);
         while index > self.base_index {
@@ -118,7 +117,7 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Removes everything from `from` on. What is committed can never be removed.
+    /// Removes the entries from `from` on. Fails if that includes a committed entry.
     pub fn truncate(&mut self, from: Index) -> Result<(), Impossible> {
         if from <= self.commit {
             return Err(Impossible(format!(
@@ -131,7 +130,7 @@ impl Log {
         Ok(())
     }
 
-    /// Forgets everything up to `to`, which must be applied.
+    /// Discards the entries up to `to`, but none that is not yet applied and durable.
     pub fn compact(&mut self, to: Index) {
         let to = to.min(self.applied).min(self.stable);
         while self.base_index < to {
@@ -144,15 +143,15 @@ impl Log {
         }
     }
 
-    /// Starts anew after an installed image. A suffix that continues the image is kept (Raft, figure 13,
-    /// step 6), everything else goes.
+    /// Resets the log after a snapshot was installed. Later entries are kept only if the log matches the snapshot
+    /// (Raft, figure 13, step 6).
     pub fn restore(&mut self, index: Index, term: Term) {
         let matches = self.term(index) == Some(term)
             || (InternalBug::ConflictingSuffixKept.is_planted() && self.last() >= index);
         if matches && !InternalBug::MatchingSuffixDropped.is_planted() {
             self.commit = self.commit.max(index);
             self.applied = self.applied.max(index);
-            // What is left of the image's index may not have been durable; the image makes it so.
+            // The entries up to the snapshot's index may not have been durable, but the snapshot is.
             self.stable = self.stable.max(index);
             self.compact(index);
             return;
@@ -162,8 +161,8 @@ impl Log {
         (self.commit, self.applied, self.stable) = (index, index, index);
     }
 
-    /// The last index up to `last` whose term is at most `term`: where logs that differ after it may
-    /// still agree.
+    /// Returns the last index up to `last` whose term is at most `term`. Two logs that conflict after it may still
+    /// match there.
     pub fn last_not_after(&self, last: Index, term: Term) -> Index {
         let mut index = last.min(self.last());
         while index > self.base_index && self.term(index).is_some_and(|own| own > term) {

@@ -1,9 +1,9 @@
-//! A server whose state is lost, though its log and its votes are not.
+//! Recovery of a server that lost its state machine but still has its log and its vote.
 //!
-//! It stays a voter and follows the log, as all that it promised is on its disk. Nothing is handed out to be applied, and
-//! whoever leads is asked for an image until one has come: of what can't be read, if that is known, and of what changed since the
-//! checkpoint. Leading itself it can't make one: its caller hands
-//! the leadership over.
+//! The server remains a voter and keeps replicating the log, since everything it acknowledged is still on disk. It
+//! applies nothing, and keeps requesting a snapshot from the leader until one arrives. If the unreadable key range is
+//! known, the snapshot covers only that range and the changes since the checkpoint. Such a server cannot produce a
+//! snapshot, so if it is the leader, the caller transfers leadership.
 
 use super::snapshot::Receiving;
 use super::{Impossible, Raft, TransferResult};
@@ -12,27 +12,28 @@ use crate::pages::Key;
 use crate::types::{EntryKind, Index, ServerId};
 use std::sync::Arc;
 
-/// Heartbeats without a sign of an image after which it is asked for again.
-const ASK_AGAIN: u32 = 4;
+/// Heartbeats without snapshot traffic after which the request is repeated.
+const REQUEST_RETRY_HEARTBEATS: u32 = 4;
 
-/// In the place of a transfer's number: the image was not offered.
+/// The transfer number of a snapshot request that does not respond to an offer.
 pub(super) const NOT_OFFERED: u64 = 0;
 
-/// Comes after all keys of a state.
+/// Sorts after every key of a state.
 const END: &[u8] = &[u8::MAX];
 
 #[derive(Clone, Debug)]
 pub(super) struct Lost {
-    /// The state had got here, or its checkpoint had: no image up to there is taken.
+    /// The index that the state or its checkpoint had reached. Only a later snapshot is accepted.
     reached: Index,
-    /// Heartbeats since the last sign of an image.
+    /// Heartbeats since the last snapshot traffic.
     idle: u32,
-    /// What can't be read of the checkpoint; `None`: it is not known.
+    /// The unreadable key range of the checkpoint, if known.
     range: Option<(Key, Option<Key>)>,
 }
 
 impl Lost {
-    /// What the checkpoint still has of the state at `index`, as a leader is told of it; `None`: it can't be built upon.
+    /// Returns the intact ranges of the checkpoint at `index`, in the form sent to the leader, or `None` if it cannot
+    /// serve as a base.
     pub(super) fn has(&self, index: Index) -> Option<Vec<(Vec<u8>, Index)>> {
         let (low, high) = self.range.as_ref()?;
         let high = high.as_ref().map_or(END, |high| high);
@@ -42,42 +43,42 @@ impl Lost {
 }
 
 impl Raft {
-    /// What was applied so far is of no use any more. Entries are handed out again when an image was installed.
+    /// Declares the applied state unusable. No entries are returned for applying until a snapshot is installed.
     pub fn lose_state(&mut self, range: Option<(Key, Option<Key>)>) {
-        // An image that ends where the checkpoint does could not take its place on the disk.
+        // A snapshot at the checkpoint's own index could not replace it on disk.
         let reached = self.log.applied.saturating_sub(1).max(self.snapshot.index);
         self.lost = Some(Lost {
             reached,
-            idle: ASK_AGAIN,
+            idle: REQUEST_RETRY_HEARTBEATS,
             range,
         });
         self.ready.apply.clear();
         self.receiving = Receiving::default();
     }
 
-    /// Whether an image up to here is one that this server has a use for.
-    pub(super) fn needs_image(&self, index: Index) -> bool {
+    /// Returns whether this server needs a snapshot at `index`.
+    pub(super) fn needs_snapshot(&self, index: Index) -> bool {
         match &self.lost {
             Some(lost) => index > lost.reached,
             None => index > self.log.commit || InternalBug::StaleSnapshotInstalled.is_planted(),
         }
     }
 
-    /// The image comes: it need not be asked for.
-    pub(super) fn image_comes(&mut self) {
+    /// Records that a snapshot is arriving, so it need not be requested.
+    pub(super) fn note_snapshot_progress(&mut self) {
         if let Some(lost) = &mut self.lost {
             lost.idle = 0;
         }
     }
 
-    /// Called with each heartbeat of the leader.
-    pub(super) fn ask_for_image(&mut self, leader: ServerId) {
-        let waits = self.receiving.is_whole();
+    /// Requests a snapshot if the state is lost and none is arriving. Called on every heartbeat.
+    pub(super) fn request_snapshot(&mut self, leader: ServerId) {
+        let waits = self.receiving.is_complete();
         let Some(lost) = self.lost.as_mut().filter(|_| !waits) else {
             return;
         };
         lost.idle += 1;
-        if lost.idle >= ASK_AGAIN {
+        if lost.idle >= REQUEST_RETRY_HEARTBEATS {
             lost.idle = 0;
             let want = TransferResult::Want {
                 base: lost.reached,
@@ -87,27 +88,31 @@ impl Raft {
         }
     }
 
-    /// A follower has lost its state and wants one of after `reached`.
-    pub(super) fn image_wanted(&mut self, by: ServerId, reached: Index) -> Result<(), Impossible> {
+    /// Serves a follower that lost its state and requests a snapshot later than `reached`.
+    pub(super) fn receive_snapshot_request(
+        &mut self,
+        by: ServerId,
+        reached: Index,
+    ) -> Result<(), Impossible> {
         let follower = self.progress.get(&by);
-        let under_way = follower.is_none_or(|follower| follower.image().is_some());
-        if under_way || self.lost.is_some() {
+        let in_progress = follower.is_none_or(|follower| follower.snapshot_flow().is_some());
+        if in_progress || self.lost.is_some() {
             return Ok(());
         }
         if self.log.applied > reached {
-            self.begin_image(by);
+            self.begin_repair_snapshot(by);
         } else if self.log.last() <= reached {
-            // Nobody writes, so there is nothing that a later image could hold.
+            // The cluster is idle, so append an entry to make a later snapshot possible.
             self.append_as_leader(EntryKind::Noop, Arc::from([]))?;
         }
         Ok(())
     }
 
-    /// The state is that of an image up to here: what follows is in the log.
-    pub(super) fn state_came(&mut self, index: Index) {
+    /// Resumes applying the log after a lost state was replaced by a snapshot at `index`.
+    pub(super) fn resume_after_snapshot(&mut self, index: Index) {
         if self.lost.take().is_some() && index <= self.log.commit {
             self.log.applied = index;
-            self.hand_out();
+            self.queue_committed();
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Who must agree: majorities of a membership, and which membership holds at which index.
+//! Quorum calculations, and the membership that is in effect at each log index.
 //!
-//! While a change is under way (joint consensus; Raft thesis, 4.3) every decision needs a majority of the old
-//! voters *and* one of the new. All of it is arithmetic on sets; [`super::change`] decides when they change.
+//! During joint consensus (Raft thesis, 4.3), every decision needs a majority of the old voters *and* a majority of the
+//! new ones. This module only does set arithmetic; [`super::change`] decides when the sets change.
 
 use super::Impossible;
 use crate::bugs::InternalBug;
@@ -15,7 +15,7 @@ impl Membership {
         !self.outgoing.is_empty()
     }
 
-    /// Whether the server takes part in decisions, by either set.
+    /// Returns whether the server is in the current or the outgoing set of voters.
     pub fn is_voter(&self, id: ServerId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
@@ -30,7 +30,7 @@ impl Membership {
         sets.into_iter().flatten().copied().collect()
     }
 
-    /// Whether those who said yes are a majority of each set of voters.
+    /// Returns whether the servers that satisfy `yes` are a majority of each set of voters.
     pub fn has_quorum(&self, yes: impl Fn(ServerId) -> bool) -> bool {
         self.sets()
             .all(|set| set.iter().filter(|&&id| yes(id)).count() > set.len() / 2)
@@ -46,7 +46,7 @@ impl Membership {
         self.sets().map(of_set).min().unwrap_or(0)
     }
 
-    /// The sets of which a majority is needed each. Without voters nothing is ever decided.
+    /// Returns the sets that must each have a majority. Without voters there is never a quorum.
     fn sets(&self) -> impl Iterator<Item = &BTreeSet<ServerId>> {
         let outgoing = Some(&self.outgoing).filter(|set| {
             !set.is_empty() && !InternalBug::JointQuorumIgnoresOldVoters.is_planted()
@@ -54,7 +54,7 @@ impl Membership {
         std::iter::once(&self.voters).chain(outgoing)
     }
 
-    /// The joint membership on the way from this one to `voters`.
+    /// Returns the joint membership for the transition to `voters`.
     pub(super) fn entering(&self, voters: BTreeSet<ServerId>) -> Self {
         let learners = self.learners.difference(&voters).copied().collect();
         Self {
@@ -66,7 +66,7 @@ impl Membership {
         }
     }
 
-    /// What a joint membership leads to.
+    /// Returns the final membership that follows this joint one.
     pub(super) fn leaving(&self) -> Self {
         let mut next = Self {
             outgoing: BTreeSet::new(),
@@ -84,18 +84,22 @@ impl Membership {
     }
 
     pub(super) fn decode(entry: &Entry) -> Result<Self, Impossible> {
-        postcard::from_bytes(&entry.data)
-            .map_err(|error| Impossible(format!("entry {} is no membership: {error}", entry.index)))
+        postcard::from_bytes(&entry.data).map_err(|error| {
+            Impossible(format!(
+                "entry {} is not a valid membership: {error}",
+                entry.index
+            ))
+        })
     }
 }
 
-/// The memberships of the log. The newest one holds, committed or not (Raft thesis, 4.1); older ones are needed when
-/// it is truncated, and for images of the time before it.
+/// The memberships in the log. The newest is in effect whether or not it is committed (Raft thesis, 4.1). Older ones
+/// are needed if the log is truncated, and for snapshots at earlier indexes.
 #[derive(Clone, Debug)]
 pub(super) struct Configs {
-    /// By the index from which on they hold; never empty.
+    /// Memberships with the index at which each takes effect. Never empty.
     list: VecDeque<(Index, Membership)>,
-    /// Counts changes of any kind.
+    /// Incremented on every change.
     pub version: u64,
 }
 
@@ -111,17 +115,17 @@ impl Configs {
         self.list.back().expect("there is always a membership")
     }
 
-    /// What holds now.
+    /// Returns the membership in effect.
     pub fn current(&self) -> &Membership {
         &self.newest().1
     }
 
-    /// Since when it does.
+    /// Returns the index at which the current membership took effect.
     pub fn index(&self) -> Index {
         self.newest().0
     }
 
-    /// What held at an index; for one before the first that is known, the first.
+    /// Returns the membership in effect at `index`, or the oldest known one for an earlier index.
     pub fn at(&self, index: Index) -> &Membership {
         let known = self.list.iter().rev().find(|(since, _)| *since <= index);
         known.map_or(&self.list[0].1, |(_, members)| members)
@@ -133,7 +137,7 @@ impl Configs {
         self.version += 1;
     }
 
-    /// The log lost its entries from `from` on.
+    /// Removes the memberships at index `from` and later.
     pub fn truncate(&mut self, from: Index) {
         while self.list.len() > 1 && self.index() >= from {
             self.list.pop_back();
@@ -141,14 +145,14 @@ impl Configs {
         }
     }
 
-    /// What held before `index` is not asked for any more.
+    /// Discards the memberships that were superseded at or before `index`.
     pub fn forget_before(&mut self, index: Index) {
         while self.list.len() > 1 && self.list[1].0 <= index {
             self.list.pop_front();
         }
     }
 
-    /// An image took the place of everything up to `index`; the log goes on to `last`.
+    /// Replaces the memberships up to `index` with a snapshot's. `last` is the log's last index.
     pub fn restore(&mut self, index: Index, members: Membership, last: Index) {
         self.list
             .retain(|(since, _)| *since > index && *since <= last);
@@ -156,21 +160,21 @@ impl Configs {
         self.version += 1;
     }
 
-    /// Everybody who belongs to what is committed, or to what may come to be: those who leave receive entries until
-    /// it is certain that they left.
+    /// Returns the members of the committed membership and of all later ones. A removed server receives entries until
+    /// its removal is committed.
     pub fn recipients(&self, commit: Index) -> BTreeSet<ServerId> {
         let concerned = self.since(commit);
         concerned.flat_map(Membership::everyone).collect()
     }
 
-    /// Whether a server may stand for election: it votes, or it voted until a change that may not be committed yet.
-    /// If it has that change and those who stay do not, it has the longer log, and nobody else could win
-    /// (Raft thesis, 4.2.2).
-    pub fn may_stand(&self, id: ServerId, commit: Index) -> bool {
+    /// Returns whether a server may campaign: it is a voter, or was one before a change that may not be committed yet.
+    /// If only the removed server has that change, it has the longest log and no other server could win (Raft thesis,
+    /// 4.2.2).
+    pub fn may_campaign(&self, id: ServerId, commit: Index) -> bool {
         self.since(commit).any(|members| members.is_voter(id))
     }
 
-    /// What held at an index and what came after it.
+    /// Returns the membership in effect at `index` and all later ones.
     fn since(&self, index: Index) -> impl Iterator<Item = &Membership> {
         let begin = self.list.iter().rposition(|(since, _)| *since <= index);
         let concerned = self.list.iter().skip(begin.unwrap_or(0));
@@ -200,12 +204,12 @@ mod tests {
         let quorum = |yes: &[u64]| members.has_quorum(|id| yes.contains(&id.0));
         assert!(quorum(&[1, 3, 4]));
         assert!(quorum(&[1, 2, 4, 5]));
-        assert!(!quorum(&[1, 2, 3]), "of the new set only one");
-        assert!(!quorum(&[3, 4, 5]), "of the old set only one");
+        assert!(!quorum(&[1, 2, 3]), "only one of the new voters");
+        assert!(!quorum(&[3, 4, 5]), "only one of the old voters");
     }
 
     #[test]
-    fn learners_and_strangers_are_no_part_of_a_quorum() {
+    fn learners_and_non_members_do_not_count_towards_a_quorum() {
         let mut members = Membership::of([1, 2, 3].map(ServerId));
         members.learners = ids(&[4, 5]);
         assert!(!members.has_quorum(|id| [1, 4, 5, 9].contains(&id.0)));
@@ -231,13 +235,13 @@ mod tests {
 
     #[test]
     fn without_voters_nothing_is_decided() {
-        let nobody = Membership::default();
-        assert!(!nobody.has_quorum(|_| true));
-        assert_eq!(nobody.agreed(|_| 7), 0);
+        let empty = Membership::default();
+        assert!(!empty.has_quorum(|_| true));
+        assert_eq!(empty.agreed(|_| 7), 0);
     }
 
     #[test]
-    fn leaving_a_joint_membership_forgets_who_left_and_where_they_were() {
+    fn leaving_a_joint_membership_drops_removed_voters_and_their_addresses() {
         let mut members = Membership::of([1, 2, 3].map(ServerId));
         members.learners = ids(&[4]);
         members.addresses = [(ServerId(2), "b:2".into()), (ServerId(4), "d:4".into())].into();
@@ -256,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_truncated_membership_falls_back_and_an_image_replaces_what_is_older() {
+    fn truncation_reverts_a_membership_and_a_snapshot_replaces_older_ones() {
         let of = |count: u64| Membership::of((1..=count).map(ServerId));
         let mut configs = Configs::new(0, of(1));
         configs.push(3, of(2));
@@ -275,11 +279,11 @@ mod tests {
     }
 
     #[test]
-    fn those_who_leave_receive_entries_until_it_is_committed() {
+    fn removed_servers_receive_entries_until_the_removal_is_committed() {
         let mut configs = Configs::new(0, Membership::of([1, 2].map(ServerId)));
         configs.push(5, Membership::of([1, 3].map(ServerId)));
         assert_eq!(configs.recipients(4), ids(&[1, 2, 3]));
         assert_eq!(configs.recipients(5), ids(&[1, 3]));
-        assert!(configs.may_stand(ServerId(2), 4) && !configs.may_stand(ServerId(2), 5));
+        assert!(configs.may_campaign(ServerId(2), 4) && !configs.may_campaign(ServerId(2), 5));
     }
 }

@@ -1,17 +1,17 @@
-//! What servers say to each other.
+//! Raft messages.
 
 use crate::types::{Entry, Index, Lineage, Root, SnapshotMeta, Term};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// A message between two servers. Those with a term take part in Raft's term rule (Raft, section 5.1); a
-/// pre-vote carries the term that its sender *would* have, and changes nobody's.
+/// A message between two servers. Messages with a term are subject to Raft's rules for terms (Raft, section 5.1). A
+/// pre-vote carries the term that its sender *would* use, and does not change any server's term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     VoteRequest {
         term: Term,
         pre: bool,
-        /// The leader itself wants the sender to take over.
+        /// Set if the election is part of a leadership transfer.
         transfer: bool,
         last_index: Index,
         last_term: Term,
@@ -32,7 +32,7 @@ pub enum Message {
         term: Term,
         result: AppendResult,
     },
-    /// Keeps followers from electing, and confirms leadership to reads of this `round` and earlier.
+    /// Resets the follower's election timer, and confirms leadership for reads of this `round` and earlier.
     Heartbeat {
         term: Term,
         commit: Index,
@@ -42,26 +42,25 @@ pub enum Message {
         term: Term,
         round: u64,
     },
-    /// The follower needs what the log no longer has: an image of the state at `meta` (InstallSnapshot; Raft,
-    /// section 7).
+    /// Offers a snapshot at `meta` to a follower that needs compacted entries (InstallSnapshot; Raft, section 7).
     Offer {
         term: Term,
-        /// Counts the transfers of a leader.
+        /// The leader's sequence number for this transfer.
         transfer: u64,
         meta: SnapshotMeta,
         lineage: Lineage,
-        /// Whether the follower may ask for what changed only.
+        /// Whether the follower may request only the pages that changed.
         delta: bool,
     },
-    /// A piece of that image: its pages from key `from` up to key `reached`.
+    /// A chunk of the offered snapshot: its pages from key `from` up to key `reached`.
     Chunk {
         term: Term,
         transfer: u64,
         base: Index,
         from: Vec<u8>,
-        /// `None`: this is the last one.
+        /// `None` in the last chunk.
         reached: Option<Vec<u8>>,
-        /// Of the whole state.
+        /// Checksum of the whole state.
         root: Root,
         data: Vec<u8>,
     },
@@ -70,11 +69,11 @@ pub enum Message {
         transfer: u64,
         result: TransferResult,
     },
-    /// Stand for election at once: the leader hands over (Raft thesis, 3.10).
+    /// Tells the target of a leadership transfer to start an election immediately (Raft thesis, 3.10).
     TimeoutNow {
         term: Term,
     },
-    /// A command for whoever leads. Lost without a trace if the receiver does not.
+    /// A command forwarded to the leader. Silently dropped if the receiver is not the leader.
     Propose {
         data: Arc<[u8]>,
     },
@@ -90,32 +89,32 @@ pub enum Message {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendResult {
-    /// The logs agree up to here, durably.
+    /// The follower's log durably matches the leader's up to `index`.
     Matched { index: Index },
-    /// They differ at `at` (the `prev_index` that was sent). The follower has at most `last` entries that can
-    /// agree, the last of them of `term`.
+    /// The logs conflict at `at`, the request's `prev_index`. They can match at most up to `last`, where the follower's
+    /// entry has `term`.
     Conflict { at: Index, last: Index, term: Term },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TransferResult {
-    /// The follower wants what changed since its checkpoint at `base` (0: everything); of earlier transfers it has
-    /// up to each of these keys, in order, the state at that index.
+    /// The follower requests the changes since its checkpoint at `base`, or everything if `base` is 0. `have` lists the
+    /// key ranges received in earlier transfers, in order, each as its end key and the index of its state.
     Want {
         base: Index,
         have: Vec<(Vec<u8>, Index)>,
     },
-    /// Everything up to this key arrived; `None`: all of it, and it is being installed.
+    /// Everything up to this key has arrived. `None` means that the snapshot is complete and being installed.
     Reached { key: Option<Vec<u8>> },
-    /// The follower has committed up to here already, by this image or without it.
+    /// The follower has already committed up to `commit`, with or without this snapshot.
     Have { commit: Index },
 }
 
 impl Message {
-    /// Without effect: an answer to a question that nobody asks, as ids of reads begin later.
+    /// A message with no effect: it responds to read ID 0, which is never used.
     pub(crate) const NOTHING: Self = Message::ReadIndexReply { id: 0, index: 0 };
 
-    /// The term that the message is sent in; none for messages outside the term rule.
+    /// Returns the message's term, if it has one.
     pub fn term(&self) -> Option<Term> {
         match self {
             Message::VoteRequest { term, .. }
@@ -134,7 +133,7 @@ impl Message {
         }
     }
 
-    /// Whether its sender leads the term that it names.
+    /// Returns whether the sender claims to be the leader of the message's term.
     pub fn claims_to_lead(&self) -> bool {
         matches!(
             self,
@@ -145,8 +144,8 @@ impl Message {
         )
     }
 
-    /// Whether only a leader sends it. Such a message is taken from anybody: a server that is being added, or that
-    /// was away while the members changed, does not know who belongs.
+    /// Returns whether only a leader sends this message. Such messages are accepted from any server, because a receiver
+    /// that is being added, or that missed a membership change, does not know the current members.
     pub fn is_of_leader(&self) -> bool {
         matches!(
             self,

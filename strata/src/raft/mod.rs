@@ -1,14 +1,14 @@
-//! Consensus: decisions without I/O, clock, threads or randomness of its own.
+//! The Raft consensus core. It does no I/O and uses no clock, threads or unseeded randomness.
 //!
-//! [`Raft`] takes what happened ([`Raft::tick`], [`Raft::receive`], [`Raft::propose`], [`Raft::stored`], ...) and
-//! collects what is to be done in a [`Ready`]. Storage is asynchronous: a batch is written while messages
-//! travel, and messages that promise something durable (votes, acknowledgements) leave only after
-//! [`Raft::stored`] said so. A server's own vote and its own copy of an entry count by the same rule.
+//! [`Raft`] takes events ([`Raft::tick`], [`Raft::receive`], [`Raft::propose`], [`Raft::stored`], ...) and collects the
+//! resulting work in a [`Ready`]. Storage is asynchronous: a batch is written while messages are in flight. Messages
+//! that depend on durable state (votes, acknowledgements) are sent only after [`Raft::stored`] confirms the write. The
+//! same rule applies to a server's own vote and its own copy of an entry.
 //!
-//! By role: [`election`] (becoming a leader, and staying one), [`leader`] (replication and commit),
-//! [`follower`] (accepting entries), [`read`] (ReadIndex), [`lease`] (reads without a round), [`snapshot`]
-//! (InstallSnapshot), [`lost`] (a state that proved to be broken), [`change`] and [`membership`] (who belongs), [`transfer`] (handing over), [`suspicion`] (a leader
-//! whose process has ended), [`patience`] (one that is silent).
+//! The modules are [`election`], [`leader`] (replication and commit), [`follower`] (accepting entries), [`read`]
+//! (ReadIndex), [`lease`] (lease reads), [`snapshot`] (InstallSnapshot), [`lost`] (recovery from a corrupt state),
+//! [`change`] and [`membership`] (membership changes and quorums), [`transfer`] (leadership transfer), [`suspicion`]
+//! (fast failover after a leader crash) and [`timeout`] (the adaptive election timeout).
 //!
 //! Sources: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (Raft), Ongaro's
 //! thesis for pre-vote (9.6), check-quorum (6.2), ReadIndex and leases (6.4), membership (4) and transfer (3.10).
@@ -22,11 +22,11 @@ mod log;
 mod lost;
 mod membership;
 mod message;
-mod patience;
 mod progress;
 mod read;
 mod snapshot;
 mod suspicion;
+mod timeout;
 mod transfer;
 
 pub use change::{Change, ChangeOutcome, MAX_LAG, Refused};
@@ -45,16 +45,17 @@ use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-#[deprecated(note = "it is called ImagePiece")]
+#[deprecated(note = "renamed to ImagePiece")]
 pub type Piece = ImagePiece;
 
-#[deprecated(note = "it is called ChangeOutcome")]
+#[deprecated(note = "renamed to ChangeOutcome")]
 pub type Outcome = ChangeOutcome;
 
-#[deprecated(note = "it is called RecoveredLog")]
+#[deprecated(note = "renamed to RecoveredLog")]
 pub type Restored = RecoveredLog;
 
-/// A state that a correct cluster never reaches. The server must stop: going on could only spread it.
+/// An invariant violation that a correct cluster never reaches. The server must stop, because continuing could spread
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("impossible state: {0}")]
 pub struct Impossible(pub String);
@@ -62,47 +63,50 @@ pub struct Impossible(pub String);
 #[derive(Clone, Debug)]
 pub struct Config {
     pub id: ServerId,
-    /// The voters of a new cluster; empty for a server that waits to be added. Of no meaning once there is a log.
+    /// The voters of a new cluster, or empty for a server that waits to be added. Ignored once the server has a log.
     pub members: BTreeSet<ServerId>,
-    /// What this server would call a cluster that has no name when it comes to lead it; `None`: it stays without.
+    /// The ID that this server assigns if it becomes the leader of a cluster without one. If `None`, it assigns none.
     pub cluster: Option<ClusterId>,
-    /// Ticks without a leader before an election, at the most; each wait is up to as long again, by chance.
+    /// Maximum election timeout in ticks. Each actual timeout is randomized to between one and two times the base
+    /// value.
     pub election_ticks: u32,
     pub heartbeat_ticks: u32,
-    /// A silent leader is waited for so long at least, and `election_ticks` at the most: by how long it was silent before.
+    /// Minimum election timeout in ticks. The timeout adapts between this and `election_ticks`, based on recent gaps
+    /// between the leader's messages.
     pub patience_ticks: u32,
-    /// How long a leader may answer reads by itself after a heartbeat that a majority answered: less than
-    /// `election_ticks` last by any server's clock. `None`: reads take a round. The same on all servers.
+    /// How long a leader may serve reads locally after sending a heartbeat that a majority acknowledged. Must be
+    /// shorter than `election_ticks` by every server's clock, and equal on all servers. If `None`, every read needs a
+    /// heartbeat round.
     pub lease_ms: Option<u64>,
-    /// Seed of the elections' jitter.
+    /// Seed for randomizing election timeouts.
     pub seed: u64,
-    /// Limits of one Append message and of what is under way to one follower.
+    /// Maximum size of one Append message. The next two fields limit what is in flight to one follower.
     pub max_append_bytes: usize,
     pub max_inflight_messages: usize,
     pub max_inflight_bytes: usize,
-    /// How images travel to followers.
+    /// Settings for sending snapshots.
     pub transfer: TransferConfig,
 }
 
-/// Limits of images on their way to followers.
+/// Limits for sending snapshots to followers.
 #[derive(Clone, Copy, Debug)]
 pub struct TransferConfig {
-    /// Size of one piece.
+    /// Size of one chunk.
     pub chunk_bytes: usize,
-    /// Bytes under way to one follower.
+    /// Maximum bytes in flight to one follower.
     pub window_bytes: usize,
     /// Bytes per tick, to all followers together; `None`: no limit.
     pub bytes_per_tick: Option<u64>,
-    /// Whether only what changed may be sent.
+    /// Whether a snapshot may consist of only the changed pages.
     pub delta: bool,
 }
 
-/// What was found on disk at the start.
+/// The Raft state recovered from disk at startup.
 #[derive(Clone, Debug, Default)]
 pub struct RecoveredLog {
     pub hard_state: HardState,
     pub lineage: Lineage,
-    /// What the checkpoint holds; the default if there is none.
+    /// Metadata of the newest checkpoint, or the default if there is none.
     pub snapshot: SnapshotMeta,
     /// Index and term before the first of `entries`.
     pub base: (Index, Term),
@@ -117,18 +121,18 @@ pub enum Role {
     Leader,
 }
 
-/// What must be on disk before `stored(sequence)` is said. Batches are stored in order; an entry replaces
-/// those at its index and after it.
+/// Writes that must be durable before `stored(sequence)` is called. Batches are stored in order. An entry replaces any
+/// entries at its index and after it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub sequence: u64,
-    /// An installed image took the place of the log up to here; comes before the entries.
+    /// Index and term of an installed snapshot that replaces the log up to there. Stored before the entries.
     pub mark: Option<(Index, Term)>,
     pub hard_state: Option<HardState>,
     pub entries: Vec<Entry>,
 }
 
-/// What is to be done, in this order.
+/// Work that the caller must do, in field order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ready {
     pub store: Option<Batch>,
@@ -137,26 +141,26 @@ pub struct Ready {
     pub apply: Vec<Entry>,
     /// Reads that may be served once this index is applied.
     pub reads: Vec<(u64, Index)>,
-    /// Followers that need an image: to be answered by [`Raft::offer`].
+    /// Followers that need a snapshot. The caller responds with [`Raft::offer`].
     pub offers: Vec<ServerId>,
-    /// How changes and transfers ended, by the ticket that was given to them.
+    /// Outcomes of membership changes and leadership transfers, by ticket.
     pub outcomes: Vec<(u64, ChangeOutcome)>,
-    /// To be answered by [`Raft::chunk_read`].
+    /// Snapshot chunks to read. The caller responds with [`Raft::chunk_read`].
     pub chunks: Vec<ChunkRequest>,
-    /// To be answered by [`Raft::staged`].
+    /// Received snapshot chunks to store. The caller responds with [`Raft::staged`].
     pub stage: Vec<ImagePiece>,
 }
 
-/// Whether a proposal is on its way.
+/// The immediate result of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proposed {
     /// Appended to this leader's log at this index.
     Appended(Index),
-    /// Sent to the server that leads, as far as this one knows.
+    /// Forwarded to the last known leader.
     Forwarded,
-    /// Certainly not: nobody leads.
+    /// Rejected because no leader is known.
     NoLeader,
-    /// Certainly not: the leadership is being handed over.
+    /// Rejected because a leadership transfer is in progress.
     Transferring,
 }
 
@@ -175,19 +179,19 @@ pub struct Raft {
     now_ms: u64,
     ticks_since_election: u32,
     ticks_since_heartbeat: u32,
-    /// Since any leader's message was accepted, or since the start.
+    /// Ticks since a message from any leader was accepted, or since startup.
     ticks_since_heard: u32,
     has_heard: bool,
-    silences: patience::Silences,
-    /// None: somebody leads, or may soon, by this server's vote.
+    silences: timeout::Silences,
+    /// `None` if there is a leader, or if this server has just voted for a candidate.
     leaderless: Option<suspicion::Leaderless>,
-    /// Asked before that was known here, and not answered.
-    asked_early: Option<(ServerId, Message)>,
-    wait: patience::Wait,
+    /// A pre-vote request that was ignored because the leader still seemed alive.
+    deferred_vote_request: Option<(ServerId, Message)>,
+    wait: timeout::ElectionTimeout,
     rng: Pcg64Mcg,
     votes: BTreeMap<ServerId, bool>,
 
-    /// Of those whom this server sends to as their leader; empty where it leads nobody.
+    /// Replication progress of each follower. Empty unless this server is the leader.
     progress: BTreeMap<ServerId, Progress>,
     reads: read::Reads,
     sending: snapshot::Sending,
@@ -202,10 +206,10 @@ pub struct Raft {
     unsaved_mark: Option<(Index, Term)>,
     unsaved: Vec<Entry>,
     next_sequence: u64,
-    /// Last index and term of each batch under way.
+    /// Sequence number, and last index and term, of each batch that is being written.
     saving: VecDeque<(u64, Option<(Index, Term)>)>,
-    /// Messages that leave when the batch is durable.
-    promised: VecDeque<(u64, ServerId, Message)>,
+    /// Messages to send once the batch with the given sequence number is durable.
+    awaiting_storage: VecDeque<(u64, ServerId, Message)>,
     ready: Ready,
 }
 
@@ -237,10 +241,10 @@ impl Raft {
             ticks_since_heartbeat: 0,
             ticks_since_heard: 0,
             has_heard: false,
-            silences: patience::Silences::default(),
+            silences: timeout::Silences::default(),
             leaderless: Some(suspicion::Leaderless::UNKNOWN),
-            asked_early: None,
-            wait: patience::Wait::Patience(0),
+            deferred_vote_request: None,
+            wait: timeout::ElectionTimeout::Adaptive(0),
             rng,
             votes: BTreeMap::new(),
             progress: BTreeMap::new(),
@@ -257,12 +261,12 @@ impl Raft {
             unsaved: Vec::new(),
             next_sequence: 1,
             saving: VecDeque::new(),
-            promised: VecDeque::new(),
+            awaiting_storage: VecDeque::new(),
             ready: Ready::default(),
             config,
         };
-        raft.reset_wait();
-        raft.hand_out();
+        raft.reset_election_timer();
+        raft.queue_committed();
         Ok(raft)
     }
 
@@ -290,7 +294,7 @@ impl Raft {
         self.log.commit
     }
 
-    /// Everything up to here was handed out to be applied.
+    /// Returns the highest index that was passed to the caller to be applied.
     pub fn applied(&self) -> Index {
         self.log.applied
     }
@@ -317,7 +321,7 @@ impl Raft {
         self.lineage
     }
 
-    /// How entries go to each follower, in words; for reports.
+    /// Describes the replication state of each follower, for reports.
     pub fn flows(&self) -> Vec<String> {
         let flow = |follower: &Progress| match &follower.flow {
             Flow::Probe { waiting } => format!("probe{}", if *waiting { " (waiting)" } else { "" }),
@@ -330,23 +334,23 @@ impl Raft {
             .collect()
     }
 
-    /// The membership that holds: the newest in the log, committed or not.
+    /// Returns the membership in effect: the newest in the log, whether or not it is committed.
     pub fn members(&self) -> &Membership {
         self.configs.current()
     }
 
-    /// The membership that held at an index, from the newest image's on.
+    /// Returns the membership in effect at `index`, which must not precede the newest snapshot.
     pub fn members_at(&self, index: Index) -> Membership {
         self.configs.at(index).clone()
     }
 
-    /// The cluster was called so: should the members lose the name, because a leader of an earlier version changed them,
-    /// this server gives them the same one again.
+    /// Remembers the cluster ID. If a leader running an earlier version drops it in a membership change, this server
+    /// assigns the same ID again.
     pub fn remember_cluster(&mut self, name: ClusterId) {
         self.config.cluster = Some(name);
     }
 
-    /// Everybody who belongs to the membership that is committed, or to a later one.
+    /// Returns the members of the committed membership and of all later ones.
     pub fn recipients(&self) -> BTreeSet<ServerId> {
         self.configs.recipients(self.log.commit)
     }
@@ -356,14 +360,14 @@ impl Raft {
         self.configs.version
     }
 
-    /// Takes what is to be done since the last call.
+    /// Returns the work that has accumulated since the last call.
     pub fn ready(&mut self) -> Ready {
-        self.batch_up();
+        self.flush_batch();
         std::mem::take(&mut self.ready)
     }
 
-    /// One unit of time passed. `now_ms` counts from any fixed moment and must be fresh, after a pause too: leases
-    /// are measured by it.
+    /// Advances time by one tick. `now_ms` may have any fixed origin. It must be current, even after a pause, because
+    /// leases depend on it.
     pub fn tick(&mut self, now_ms: u64) -> Result<(), Impossible> {
         self.now_ms = now_ms;
         self.ticks_since_heard = self.ticks_since_heard.saturating_add(1);
@@ -377,10 +381,10 @@ impl Raft {
         }
     }
 
-    /// A message arrived. Anything may be lost, doubled or late.
+    /// Processes a message. Messages may be lost, duplicated or delayed.
     pub fn receive(&mut self, from: ServerId, message: Message) -> Result<(), Impossible> {
-        let asks = matches!(message, Message::VoteRequest { .. });
-        if !message.is_of_leader() && !asks && !self.belongs(from) {
+        let is_vote_request = matches!(message, Message::VoteRequest { .. });
+        if !message.is_of_leader() && !is_vote_request && !self.belongs(from) {
             return Ok(());
         }
         if let Some(term) = message.term()
@@ -437,7 +441,7 @@ impl Raft {
         Ok(())
     }
 
-    /// A client's command.
+    /// Proposes a client's command, forwarding it to the leader if necessary.
     pub fn propose(&mut self, data: Arc<[u8]>) -> Result<Proposed, Impossible> {
         if self.role == Role::Leader {
             if self.transfer.is_some() {
@@ -456,18 +460,19 @@ impl Raft {
         }
     }
 
-    /// All batches up to this one are durable.
+    /// Reports that all batches up to `sequence` are durable.
     pub fn stored(&mut self, sequence: u64) -> Result<(), Impossible> {
         while let Some((_, last)) = self.saving.pop_front_if(|(saved, _)| *saved <= sequence) {
-            // A batch whose last entry was replaced meanwhile says nothing; the replacing one will.
+            // Ignore a batch whose last entry has since been overwritten. The overwriting batch will advance the index.
             if let Some((index, term)) = last
                 && self.log.term(index) == Some(term)
             {
                 self.log.stable = self.log.stable.max(index);
             }
         }
-        while let Some((_, to, message)) =
-            self.promised.pop_front_if(|(saved, ..)| *saved <= sequence)
+        while let Some((_, to, message)) = self
+            .awaiting_storage
+            .pop_front_if(|(saved, ..)| *saved <= sequence)
         {
             if to == self.config.id {
                 self.receive(to, message)?;
@@ -478,13 +483,13 @@ impl Raft {
         if self.role == Role::Leader {
             self.advance_commit()?;
         } else {
-            // Known to be committed before it was durable here.
-            self.hand_out();
+            // Entries may have been committed before they became durable locally.
+            self.queue_committed();
         }
         Ok(())
     }
 
-    /// An image of the machine at `meta` is durable here; entries up to `compact_to` may be forgotten.
+    /// Reports that a checkpoint at `meta` is durable, and compacts the log up to `compact_to`.
     pub fn checkpointed(&mut self, meta: SnapshotMeta, compact_to: Index) {
         if meta.index > self.snapshot.index {
             self.configs.forget_before(meta.index);
@@ -494,12 +499,12 @@ impl Raft {
         self.log.compact(compact_to.min(self.snapshot.index));
     }
 
-    /// The lowest index such that the entries after it, up to `to`, have at most so many bytes.
+    /// Returns the lowest index such that the entries after it, up to `to`, total at most `bytes`.
     pub fn lowest_within(&self, to: Index, bytes: u64) -> Index {
         self.log.lowest_within(to, bytes)
     }
 
-    /// Up to where every other member's log is known to agree; for a leader.
+    /// Returns the lowest match index of all followers, or `None` if this server is not the leader.
     pub fn matched_by_all(&self) -> Option<Index> {
         let matched = self.progress.values().map(|follower| follower.matched);
         matched.min().filter(|_| self.role == Role::Leader)
@@ -510,8 +515,8 @@ impl Raft {
         self.ready.send.push((to, message));
     }
 
-    /// Sends a message once everything that was decided so far is durable.
-    fn promise(&mut self, to: ServerId, message: Message) {
+    /// Sends a message once all state changes made so far are durable.
+    fn send_when_durable(&mut self, to: ServerId, message: Message) {
         if planted(Bug::AckBeforeSync)
             && to != self.config.id
             && matches!(message, Message::AppendReply { .. })
@@ -519,13 +524,14 @@ impl Raft {
             self.send(to, message);
             return;
         }
-        self.promised.push_back((self.next_sequence, to, message));
+        self.awaiting_storage
+            .push_back((self.next_sequence, to, message));
     }
 
-    /// Puts what was decided since the last batch into one.
-    fn batch_up(&mut self) {
+    /// Collects the state changes since the last batch into a new batch.
+    fn flush_batch(&mut self) {
         let promises = self
-            .promised
+            .awaiting_storage
             .back()
             .is_some_and(|(sequence, ..)| *sequence == self.next_sequence);
         let writes =
@@ -536,7 +542,7 @@ impl Raft {
         let entries = std::mem::take(&mut self.unsaved);
         let last = entries.last().map(|entry| (entry.index, entry.term));
         let mark = self.unsaved_mark.take();
-        // The commit index is only a hint: it rides along with what must be written anyway.
+        // The commit index is only a hint, so it is saved only when something else must be written.
         let hard_state = HardState {
             term: self.term,
             vote: self.vote,
@@ -553,8 +559,8 @@ impl Raft {
         self.next_sequence += 1;
     }
 
-    /// Hands committed entries out. Only what is durable here is applied here.
-    fn hand_out(&mut self) {
+    /// Queues committed entries to be applied. An entry is applied only once it is durable locally.
+    fn queue_committed(&mut self) {
         let to = self.log.commit.min(self.log.stable);
         if self.log.applied < to && self.lost.is_none() {
             let entries = self.log.read(self.log.applied + 1, to, usize::MAX);
@@ -565,14 +571,14 @@ impl Raft {
 
     fn commit_to(&mut self, index: Index) {
         self.log.commit = self.log.commit.max(index.min(self.log.last()));
-        self.hand_out();
+        self.queue_committed();
     }
 
-    /// Everybody who receives entries, apart from this server.
+    /// Returns all servers that receive entries, except this one.
     fn peers(&self) -> impl Iterator<Item = ServerId> + use<> {
         let id = self.config.id;
-        let everybody = self.recipients().into_iter();
-        everybody.filter(move |&member| member != id)
+        let recipients = self.recipients().into_iter();
+        recipients.filter(move |&member| member != id)
     }
 
     fn belongs(&self, id: ServerId) -> bool {

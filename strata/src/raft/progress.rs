@@ -1,6 +1,6 @@
-//! What a leader knows of one follower.
+//! The leader's view of one follower's replication progress.
 
-use super::snapshot::ImageFlow;
+use super::snapshot::SnapshotFlow;
 use crate::bugs::{Bug, planted};
 use crate::types::Index;
 use std::collections::VecDeque;
@@ -12,27 +12,27 @@ pub struct Progress {
     /// The next entry to send.
     pub next: Index,
     pub flow: Flow,
-    /// Heard from since the last check of the quorum.
+    /// Whether the follower has responded since the last quorum check.
     pub active: bool,
-    /// Heard from between the two checks before.
+    /// Whether it responded between the previous two checks.
     pub was_active: bool,
-    /// The newest heartbeat round that it answered.
+    /// The newest heartbeat round that it acknowledged.
     pub round: u64,
-    /// The highest commit index that it was told of with entries, if that arrived.
-    pub told: Index,
-    /// It follows the log, and has asked for an image besides: it lost its state.
-    pub image: Option<Box<ImageFlow>>,
+    /// The highest commit index sent to it in an append. The message may have been lost.
+    pub sent_commit: Index,
+    /// A snapshot sent alongside normal replication, because the follower lost its state.
+    pub snapshot_flow: Option<Box<SnapshotFlow>>,
 }
 
-/// How entries go to a follower.
+/// The replication state of a follower.
 #[derive(Clone, Debug)]
 pub enum Flow {
-    /// Where its log ends is not known: one message at a time.
+    /// The end of its log is unknown, so one message is sent at a time.
     Probe { waiting: bool },
-    /// Known: messages follow each other without waiting, within a window.
+    /// Messages are pipelined within a window.
     Replicate { inflight: VecDeque<Inflight> },
-    /// It needs entries that are gone: an image travels, piece by piece.
-    Snapshot(Box<ImageFlow>),
+    /// It needs compacted entries, so a snapshot is being sent.
+    Snapshot(Box<SnapshotFlow>),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -50,14 +50,14 @@ impl Progress {
             active: true,
             was_active: false,
             round: 0,
-            told: 0,
-            image: None,
+            sent_commit: 0,
+            snapshot_flow: None,
         }
     }
 
-    /// Whether it was heard from lately. Right after a check of the quorum nobody is `active`, until the next heartbeat is
-    /// answered.
-    pub fn answers(&self) -> bool {
+    /// Returns whether the follower has responded recently. `active` alone is not enough: a quorum check clears it
+    /// until the next heartbeat response.
+    pub fn is_responsive(&self) -> bool {
         self.active || self.was_active
     }
 
@@ -66,18 +66,18 @@ impl Progress {
         self.flow = Flow::Probe { waiting: false };
     }
 
-    /// The image that travels is of no use, or arrived.
-    pub fn end_image(&mut self) {
-        if self.image.take().is_none() {
+    /// Ends the snapshot transfer, whether it completed or became useless.
+    pub fn end_snapshot(&mut self) {
+        if self.snapshot_flow.take().is_none() {
             self.probe();
         }
     }
 
-    /// The image that travels, if one does.
-    pub fn image(&self) -> Option<&ImageFlow> {
+    /// Returns the snapshot transfer in progress, if any.
+    pub fn snapshot_flow(&self) -> Option<&SnapshotFlow> {
         match &self.flow {
-            Flow::Snapshot(image) => Some(image),
-            _ => self.image.as_deref(),
+            Flow::Snapshot(snapshot_flow) => Some(snapshot_flow),
+            _ => self.snapshot_flow.as_deref(),
         }
     }
 
@@ -100,7 +100,7 @@ impl Progress {
         }
     }
 
-    /// Notes that entries up to `last` were sent.
+    /// Records that entries up to `last` were sent.
     pub fn sent(&mut self, last: Index, bytes: usize) {
         match &mut self.flow {
             Flow::Probe { waiting } => *waiting = true,
@@ -114,9 +114,9 @@ impl Progress {
         }
     }
 
-    /// Notes that the logs agree up to `index`; true if that is news.
+    /// Records that the logs match up to `index`. Returns true if the match index advanced.
     pub fn acknowledge(&mut self, index: Index) -> bool {
-        let news = index > self.matched;
+        let advanced = index > self.matched;
         self.matched = self.matched.max(index);
         self.next = self.next.max(index + 1);
         if let Flow::Replicate { inflight } = &mut self.flow {
@@ -124,11 +124,11 @@ impl Progress {
                 inflight.pop_front();
             }
         }
-        news
+        advanced
     }
 
-    /// A heartbeat was answered: the link works, so what seemed stuck may be tried again. A window may be full of what was sent
-    /// to a process that has ended: nobody will ever acknowledge it.
+    /// Allows another message after a heartbeat response has shown that the link works. The window may be full of
+    /// messages that were sent to a crashed process and will never be acknowledged.
     pub fn unblock(&mut self, max_messages: usize, max_bytes: usize) {
         let is_full = !self.is_open(max_messages, max_bytes);
         match &mut self.flow {
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_that_is_full_of_what_was_lost_opens_again_whatever_filled_it() {
+    fn a_window_full_of_lost_messages_reopens_at_either_limit() {
         let lost = |messages: u64, bytes: usize| {
             let mut follower = Progress::new(1);
             follower.replicate();

@@ -1,8 +1,8 @@
 //! Linearizable reads without writing: ReadIndex (Raft thesis, section 6.4).
 //!
-//! A read may be served at the commit index of the moment it arrived, once the leader has made sure that
-//! it still leads: by a round of heartbeats that *began after* the read arrived. Reads that arrive
-//! while a round is under way share the next one.
+//! A read may be served at the commit index that was current when it arrived, once the leader has confirmed its
+//! leadership with a heartbeat round that *began after* the read arrived. Reads that arrive during a round share the
+//! next one.
 
 use super::{Message, Raft, Role};
 use crate::bugs::{Bug, planted};
@@ -10,9 +10,9 @@ use crate::types::{Index, ServerId};
 
 #[derive(Clone, Debug, Default)]
 pub struct Reads {
-    /// The newest round that was begun.
+    /// The most recently started round.
     begun: u64,
-    /// Reads that wait for a round to be confirmed: who asked, its id, the index, the round.
+    /// Reads waiting for a round to be confirmed, as (requester, read ID, index, round).
     waiting: Vec<(ServerId, u64, Index, u64)>,
     /// Reads that came before this term's first commit.
     early: Vec<(ServerId, u64)>,
@@ -29,7 +29,8 @@ impl Reads {
 }
 
 impl Raft {
-    /// A client's read; false if nobody leads. The answer comes in [`super::Ready::reads`], or never.
+    /// Starts a linearizable read. Returns false if no leader is known. The result arrives in [`super::Ready::reads`],
+    /// unless a message is lost.
     pub fn read(&mut self, id: u64) -> bool {
         if self.role == Role::Leader {
             self.receive_read_index(self.config.id, id);
@@ -50,7 +51,7 @@ impl Raft {
         }
         if self.log.term(self.log.commit) != Some(self.term) && !planted(Bug::ReadBeforeFirstCommit)
         {
-            // What earlier leaders committed is not known before an entry of this term is committed.
+            // A leader does not know the latest commit index until it has committed an entry in its own term.
             self.reads.early.push((from, id));
             return;
         }
@@ -58,14 +59,14 @@ impl Raft {
             self.admit_read(from, id, self.log.commit);
             return;
         }
-        let under_way = self
+        let in_progress = self
             .reads
             .waiting
             .iter()
             .any(|&(.., round)| round == self.reads.begun);
         let round = self.reads.begun + 1;
         self.reads.waiting.push((from, id, self.log.commit, round));
-        if !under_way {
+        if !in_progress {
             self.begin_round();
         }
     }
@@ -109,8 +110,8 @@ impl Raft {
             self.admit_read(from, id, index);
         }
         let next = self.reads.begun + 1;
-        let under_way = self.reads.waiting.iter().any(|&(.., round)| round < next);
-        if !under_way && self.reads.waiting.iter().any(|&(.., round)| round == next) {
+        let in_progress = self.reads.waiting.iter().any(|&(.., round)| round < next);
+        if !in_progress && self.reads.waiting.iter().any(|&(.., round)| round == next) {
             self.begin_round();
         }
     }

@@ -1,13 +1,13 @@
-//! InstallSnapshot (Raft, section 7), of everything or of what changed.
+//! InstallSnapshot (Raft, section 7), with full and delta snapshots.
 //!
-//! A leader that no longer has the entries that a follower needs offers an image of its state now. The follower says
-//! from which checkpoint of its own the image may start, and what it already has of earlier transfers that broke; the
-//! leader sends the pages that differ, in the order of their keys, many pieces at a time within a window and a rate.
-//! The log after the image is kept while it travels.
+//! A leader that has compacted the entries that a follower needs offers a snapshot of its current state. The follower
+//! responds with the checkpoint that can serve as a base, and with what it received in earlier, interrupted transfers.
+//! The leader sends the pages that differ in key order, pipelined within a window and a rate limit. It retains the log
+//! after the snapshot during the transfer.
 //!
-//! What arrived stays: a broken connection, a follower that was slow, or a new leader with a later state all end in an
-//! offer, and the answer to an offer says where to go on. An image that the follower has outgrown is answered with its
-//! commit index, and the leader goes on with the log.
+//! Transfers are resumable. A broken connection, a slow follower and a new leader with a later state all lead to
+//! another offer, and the response to it says where to resume. A follower that no longer needs the snapshot responds
+//! with its commit index, and the leader returns to log replication.
 
 use super::lost::NOT_OFFERED;
 use super::{Flow, Impossible, Message, Progress, Raft, Role, TransferResult};
@@ -16,13 +16,13 @@ use crate::types::{Index, Lineage, Root, ServerId, SnapshotMeta};
 use std::collections::VecDeque;
 
 /// Heartbeats without progress after which the offer is made again.
-const OFFER_AGAIN: u32 = 4;
-/// Heartbeats without progress after which the image is let go. The follower's next sign of life begins anew.
-const LET_GO: u32 = 200;
-/// More pieces of what earlier transfers brought are not remembered.
+const OFFER_RETRY_HEARTBEATS: u32 = 4;
+/// Heartbeats without progress after which the transfer is abandoned. The follower's next response starts a new one.
+const ABANDON_HEARTBEATS: u32 = 200;
+/// Maximum number of key ranges remembered from earlier transfers.
 const MAX_HAVE: usize = 64;
 
-/// A part of an image that a follower needs.
+/// A request to read the next snapshot chunk for a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChunkRequest {
     pub to: ServerId,
@@ -33,7 +33,7 @@ pub struct ChunkRequest {
     pub bytes: usize,
 }
 
-/// The pages that were asked for.
+/// The pages read for a [`ChunkRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChunkData {
     pub data: Vec<u8>,
@@ -41,27 +41,27 @@ pub struct ChunkData {
     pub root: Root,
 }
 
-/// A piece of an image that came from the leader: pages of the state at `meta`, changed since `base` (or since what the receiver
-/// said it has).
+/// A snapshot chunk received from the leader. It holds pages of the state at `meta` that changed since `base`, or since
+/// the state that the receiver reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImagePiece {
     pub meta: SnapshotMeta,
     pub base: Index,
-    /// The image is complete up to this key; `None`: to the end.
+    /// The snapshot is complete up to this key, or entirely if `None`.
     pub reached: Option<Vec<u8>>,
     pub data: Vec<u8>,
 }
 
-/// What went over the wire, since the start.
+/// Snapshot traffic sent since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransferStats {
     pub begun: u64,
     pub bytes: u64,
-    /// Of these: sent again.
+    /// The part of `bytes` that was retransmitted.
     pub resent: u64,
 }
 
-/// The leader's side, of all followers.
+/// The leader's snapshot state that is shared by all followers.
 #[derive(Clone, Debug, Default)]
 pub struct Sending {
     last: u64,
@@ -71,43 +71,43 @@ pub struct Sending {
 }
 
 impl Sending {
-    fn begin(&mut self) -> Box<ImageFlow> {
+    fn begin(&mut self) -> Box<SnapshotFlow> {
         self.last += 1;
         self.stats.begun += 1;
-        Box::new(ImageFlow {
+        Box::new(SnapshotFlow {
             number: self.last,
-            ..ImageFlow::default()
+            ..SnapshotFlow::default()
         })
     }
 }
 
-/// An image on its way to one follower.
+/// A snapshot transfer to one follower.
 #[derive(Clone, Debug, Default)]
-pub struct ImageFlow {
+pub struct SnapshotFlow {
     number: u64,
     /// `None` until the state was captured.
     meta: Option<SnapshotMeta>,
     base: Index,
     have: Vec<(Vec<u8>, Index)>,
-    /// Answered, and so to be sent.
+    /// Whether the follower has accepted the offer.
     wanted: bool,
-    /// Where reading goes on; `None`: everything was read.
+    /// The key at which reading continues, or `None` once everything has been read.
     next: Option<Vec<u8>>,
     reading: bool,
-    /// Everything up to here arrived.
+    /// The follower has acknowledged everything up to this key.
     reached: Vec<u8>,
-    /// What was sent since: where each piece ends, and its size.
+    /// End key and size of each unacknowledged chunk.
     inflight: VecDeque<(Option<Vec<u8>>, usize)>,
-    /// Sending went back to `reached`; once is enough.
-    went_back: bool,
+    /// Whether sending has already been rewound to `reached`. It is rewound only once for each loss.
+    rewound: bool,
     idle: u32,
 }
 
-impl ImageFlow {
-    /// In words, for reports.
+impl SnapshotFlow {
+    /// Describes the transfer, for reports.
     pub fn describe(&self) -> String {
         format!(
-            "image {} of {:?} since {}, {} pieces under way, idle {}",
+            "snapshot {} of {:?} since {}, {} chunks in flight, idle {}",
             self.number,
             self.meta.as_ref().map(|meta| meta.index),
             self.base,
@@ -121,43 +121,43 @@ impl ImageFlow {
     }
 }
 
-/// The follower's side.
+/// The follower's side of a snapshot transfer.
 #[derive(Clone, Debug, Default)]
 pub struct Receiving {
-    /// From whom, its number, of what.
+    /// Sender, number and metadata of the current transfer.
     current: Option<(ServerId, u64, SnapshotMeta)>,
     base: Index,
-    /// Of the leader that offered it.
+    /// Lineage of the leader that made the offer.
     lineage: Lineage,
-    /// What is there: up to each key, in order, the state at that index.
+    /// Key ranges already received, in order, each as its end key and the index of its state.
     have: Vec<(Vec<u8>, Index)>,
-    /// Up to where pieces of the current transfer came in order.
+    /// The key up to which chunks of the current transfer have arrived in order.
     taken: Vec<u8>,
-    /// All pieces came.
+    /// The snapshot's checksum, set once all chunks have arrived.
     whole: Option<Root>,
-    /// An increment led to another state than the leader's: only everything will do.
-    distrusts: bool,
-    /// The whole image is there and about to replace the state.
+    /// Set after a delta snapshot failed verification, so that a full one is requested.
+    needs_full_snapshot: bool,
+    /// Set when the complete snapshot is staged and about to replace the state.
     pub installing: Option<(SnapshotMeta, Root)>,
 }
 
 impl Receiving {
-    /// Begins anew: what was received is based on a checkpoint that is not the newest any more.
+    /// Discards the received data if its base is no longer the newest checkpoint.
     pub fn rebase(&mut self, newest: Index) {
         if self.installing.is_none() && self.base != newest {
             *self = Self {
-                distrusts: self.distrusts,
+                needs_full_snapshot: self.needs_full_snapshot,
                 ..Self::default()
             };
         }
     }
 
-    /// Whether all of an image came and is not the state yet.
-    pub fn is_whole(&self) -> bool {
+    /// Returns whether a snapshot has arrived completely but is not installed yet.
+    pub fn is_complete(&self) -> bool {
         self.whole.is_some() || self.installing.is_some()
     }
 
-    /// The state at `target` is there up to this key.
+    /// Records that the state at `target` has been received up to `key`.
     fn reach(&mut self, key: &[u8], target: Index) {
         self.have.retain(|(end, _)| end.as_slice() > key);
         self.have.insert(0, (key.to_vec(), target));
@@ -173,42 +173,42 @@ impl Raft {
         let purged = InternalBug::PurgedLeaderSendsNoSnapshot.is_planted()
             && self.log.first() > self.log.last();
         if self.log.applied == 0 || !follower.active || self.lost.is_some() || purged {
-            // Nothing to send, or nobody there: the next answer from it tries again.
+            // There is nothing to send, or the follower is inactive. Its next response triggers a retry.
             follower.flow = Flow::Probe { waiting: true };
             return;
         }
-        follower.image = None;
+        follower.snapshot_flow = None;
         follower.flow = Flow::Snapshot(self.sending.begin());
         self.ready.offers.push(to);
     }
 
-    /// The same for one that follows the log, and goes on with it.
-    pub(super) fn begin_image(&mut self, to: ServerId) {
+    /// Starts a snapshot transfer to a follower that keeps replicating the log in the meantime.
+    pub(super) fn begin_repair_snapshot(&mut self, to: ServerId) {
         if let Some(follower) = self.progress.get_mut(&to) {
-            follower.image = Some(self.sending.begin());
+            follower.snapshot_flow = Some(self.sending.begin());
             self.ready.offers.push(to);
         }
     }
 
-    fn image_to(&mut self, to: ServerId) -> Option<&mut ImageFlow> {
+    fn snapshot_to(&mut self, to: ServerId) -> Option<&mut SnapshotFlow> {
         let follower = self.progress.get_mut(&to)?;
         match &mut follower.flow {
             Flow::Snapshot(transfer) => Some(transfer),
-            _ => follower.image.as_deref_mut(),
+            _ => follower.snapshot_flow.as_deref_mut(),
         }
     }
 
-    /// Begins anew with a follower.
-    fn end_image(&mut self, to: ServerId) {
+    /// Abandons the snapshot transfer to a follower.
+    fn end_snapshot(&mut self, to: ServerId) {
         if let Some(follower) = self.progress.get_mut(&to) {
-            follower.end_image();
+            follower.end_snapshot();
         }
     }
 
-    /// The state was captured at `meta` for this follower; returns the number of the transfer.
+    /// Offers a follower the state captured at `meta`. Returns the transfer number.
     pub fn offer(&mut self, to: ServerId, meta: SnapshotMeta) -> Option<u64> {
         let transfer = self
-            .image_to(to)
+            .snapshot_to(to)
             .filter(|transfer| transfer.meta.is_none())?;
         transfer.meta = Some(meta);
         transfer.idle = 0;
@@ -219,7 +219,7 @@ impl Raft {
 
     fn send_offer(&mut self, to: ServerId) {
         let (term, lineage, delta) = (self.term, self.lineage, self.config.transfer.delta);
-        if let Some(transfer) = self.image_to(to)
+        if let Some(transfer) = self.snapshot_to(to)
             && let Some(meta) = transfer.meta.clone()
         {
             let offer = Message::Offer {
@@ -235,8 +235,10 @@ impl Raft {
 
     /// The transfers whose captures are still needed, and the index of each.
     pub fn transfers(&self) -> Vec<(u64, Index)> {
-        let images = self.progress.values().filter_map(Progress::image);
-        let offered = images.filter_map(|image| Some((image.number, image.meta.as_ref()?.index)));
+        let flows = self.progress.values().filter_map(Progress::snapshot_flow);
+        let offered = flows.filter_map(|snapshot_flow| {
+            Some((snapshot_flow.number, snapshot_flow.meta.as_ref()?.index))
+        });
         offered.collect()
     }
 
@@ -244,11 +246,11 @@ impl Raft {
         self.sending.stats
     }
 
-    /// Offers again what does not get on. Called with each heartbeat.
+    /// Repeats the offers of stalled transfers. Called on every heartbeat.
     pub(super) fn resume_transfers(&mut self) {
         let followers: Vec<ServerId> = self.progress.keys().copied().collect();
         for peer in followers {
-            let Some(transfer) = self.image_to(peer) else {
+            let Some(transfer) = self.snapshot_to(peer) else {
                 continue;
             };
             transfer.idle += 1;
@@ -256,34 +258,34 @@ impl Raft {
             if planted(Bug::OfferNeverRepeated) {
                 continue;
             }
-            if idle.is_multiple_of(OFFER_AGAIN) {
+            if idle.is_multiple_of(OFFER_RETRY_HEARTBEATS) {
                 self.send_offer(peer);
             }
-            if idle >= LET_GO {
-                self.end_image(peer);
+            if idle >= ABANDON_HEARTBEATS {
+                self.end_snapshot(peer);
             }
         }
     }
 
-    /// More may be sent with every tick.
+    /// Refills the rate limiter and resumes the transfers. Called on every tick.
     pub(super) fn refill_transfers(&mut self) {
         if let Some(rate) = self.config.transfer.bytes_per_tick {
-            let most = rate.max(self.config.transfer.chunk_bytes as u64);
-            self.sending.tokens = (self.sending.tokens + rate).min(most);
+            let max_tokens = rate.max(self.config.transfer.chunk_bytes as u64);
+            self.sending.tokens = (self.sending.tokens + rate).min(max_tokens);
             let followers: Vec<ServerId> = self.progress.keys().copied().collect();
             for peer in followers {
-                self.read_on(peer);
+                self.read_next_chunk(peer);
             }
         }
     }
 
-    /// Reads the next piece for a follower, if window and rate have room for it.
-    fn read_on(&mut self, to: ServerId) {
+    /// Requests the next chunk for a follower, if the window and the rate limit allow it.
+    fn read_next_chunk(&mut self, to: ServerId) {
         let limits = self.config.transfer;
         if limits.bytes_per_tick.is_some() && self.sending.tokens == 0 {
             return;
         }
-        let Some(transfer) = self.image_to(to) else {
+        let Some(transfer) = self.snapshot_to(to) else {
             return;
         };
         let Some(next) = transfer.next.clone() else {
@@ -305,10 +307,10 @@ impl Raft {
         self.ready.chunks.push(request);
     }
 
-    /// A piece was read. `None`: the capture is gone.
-    pub fn chunk_read(&mut self, request: &ChunkRequest, piece: Option<ChunkData>) {
+    /// Reports the result of a chunk read. `None` means that the capture was released.
+    pub fn chunk_read(&mut self, request: &ChunkRequest, read: Option<ChunkData>) {
         let term = self.term;
-        let Some(transfer) = self.image_to(request.to) else {
+        let Some(transfer) = self.snapshot_to(request.to) else {
             return;
         };
         if transfer.number != request.transfer || !transfer.reading {
@@ -317,28 +319,28 @@ impl Raft {
         transfer.reading = false;
         let current = transfer.next.as_ref() == Some(&request.from)
             && (transfer.base, &transfer.have) == (request.base, &request.have);
-        match piece {
-            Some(piece) if current => {
-                let bytes = piece.data.len();
-                transfer.next = piece.reached.clone();
-                transfer.inflight.push_back((piece.reached.clone(), bytes));
+        match read {
+            Some(read) if current => {
+                let bytes = read.data.len();
+                transfer.next = read.reached.clone();
+                transfer.inflight.push_back((read.reached.clone(), bytes));
                 let chunk = Message::Chunk {
                     term,
                     transfer: transfer.number,
                     base: transfer.base,
                     from: request.from.clone(),
-                    reached: piece.reached,
-                    root: piece.root,
-                    data: piece.data,
+                    reached: read.reached,
+                    root: read.root,
+                    data: read.data,
                 };
                 self.sending.stats.bytes += bytes as u64;
                 self.sending.tokens = self.sending.tokens.saturating_sub(bytes as u64);
                 self.ready.send.push((request.to, chunk));
             }
             Some(_) => {}
-            None => return self.end_image(request.to),
+            None => return self.end_snapshot(request.to),
         }
-        self.read_on(request.to);
+        self.read_next_chunk(request.to);
     }
 
     pub(super) fn receive_transfer_reply(
@@ -358,10 +360,12 @@ impl Raft {
                     "{from} has committed {commit}, this leader's last is {last}"
                 )));
             }
-            if follower.image.take().is_some() || !matches!(follower.flow, Flow::Snapshot(_)) {
+            if follower.snapshot_flow.take().is_some()
+                || !matches!(follower.flow, Flow::Snapshot(_))
+            {
                 return Ok(());
             }
-            // What it has committed agrees with this log.
+            // The follower's committed entries match this log.
             follower.acknowledge(commit);
             follower.probe();
             self.advance_commit()?;
@@ -371,25 +375,29 @@ impl Raft {
         if number == NOT_OFFERED
             && let TransferResult::Want { base, .. } = result
         {
-            return self.image_wanted(from, base);
+            return self.receive_snapshot_request(from, base);
         }
-        let Some(transfer) = self.image_to(from).filter(|image| image.number == number) else {
+        let Some(transfer) = self
+            .snapshot_to(from)
+            .filter(|snapshot_flow| snapshot_flow.number == number)
+        else {
             return Ok(());
         };
         let mut resent = 0;
         match result {
             TransferResult::Want { base, have } => {
                 let target = transfer.meta.as_ref().map_or(0, |meta| meta.index);
-                // What was sent of this very state before goes on where it broke.
-                let reached = reached_of(&have, target);
+                // Resume an interrupted transfer of the same state.
+                let reached = received_up_to(&have, target);
                 if base > target {
-                    // It has more than this capture: take a new one.
-                    self.end_image(from);
+                    // The follower is ahead of this capture, so take a new one.
+                    self.end_snapshot(from);
                     return Ok(());
                 }
-                // One that came twice; an answer to an offer that was made again comes after some idleness.
+                // Detect a duplicated response. A response to a repeated offer only comes after the transfer has been
+                // idle.
                 let repeated = transfer.wanted
-                    && transfer.idle < OFFER_AGAIN
+                    && transfer.idle < OFFER_RETRY_HEARTBEATS
                     && (transfer.base, &transfer.reached) == (base, &reached);
                 if !repeated {
                     resent = transfer.inflight_bytes();
@@ -399,7 +407,7 @@ impl Raft {
                     transfer.have = have;
                     transfer.next = Some(reached.clone());
                     transfer.reached = reached;
-                    transfer.went_back = resent > 0;
+                    transfer.rewound = resent > 0;
                     transfer.idle = 0;
                 }
             }
@@ -416,20 +424,20 @@ impl Raft {
                 if let Some(at) = known {
                     transfer.inflight.drain(..=at);
                     transfer.reached = key;
-                    transfer.went_back = false;
+                    transfer.rewound = false;
                     transfer.idle = 0;
-                } else if key == transfer.reached && !transfer.went_back && transfer.wanted {
-                    // Something between was lost. Said once for every piece that came after it: once is enough.
+                } else if key == transfer.reached && !transfer.rewound && transfer.wanted {
+                    // A chunk was lost. Every later chunk triggers this response, so rewind only once.
                     resent = transfer.inflight_bytes();
                     transfer.inflight.clear();
                     transfer.next = Some(key);
-                    transfer.went_back = true;
+                    transfer.rewound = true;
                 }
             }
             TransferResult::Have { .. } => {}
         }
         self.sending.stats.resent += resent as u64;
-        self.read_on(from);
+        self.read_next_chunk(from);
         Ok(())
     }
 
@@ -446,10 +454,10 @@ impl Raft {
         self.send(to, reply);
     }
 
-    fn promise_have(&mut self, to: ServerId, transfer: u64) {
+    fn send_have_when_durable(&mut self, to: ServerId, transfer: u64) {
         let commit = self.log.commit;
         let reply = self.transfer_reply(transfer, TransferResult::Have { commit });
-        self.promise(to, reply);
+        self.send_when_durable(to, reply);
     }
 
     pub(super) fn receive_offer(
@@ -460,27 +468,28 @@ impl Raft {
         lineage: Lineage,
         delta: bool,
     ) {
-        if !self.needs_image(meta.index) {
-            self.promise_have(from, transfer);
+        if !self.needs_snapshot(meta.index) {
+            self.send_have_when_durable(from, transfer);
             return;
         }
-        self.image_comes();
+        self.note_snapshot_progress();
         let receiving = &mut self.receiving;
-        if receiving.is_whole() {
+        if receiving.is_complete() {
             self.reply_transfer(from, transfer, TransferResult::Reached { key: None });
             return;
         }
         let index = self.snapshot.index;
-        // Of the checkpoint; `None`: nothing that could be built upon.
+        // The usable ranges of the checkpoint, or `None` if it cannot serve as a base.
         let has = match &self.lost {
             Some(lost) => lost.has(index),
             None => Some(Vec::new()),
         };
-        let has = has.filter(|_| delta && lineage == self.lineage && !receiving.distrusts);
+        let has =
+            has.filter(|_| delta && lineage == self.lineage && !receiving.needs_full_snapshot);
         let base = has.as_ref().map_or(0, |_| index);
         let is_other = receiving.base != base || receiving.lineage != lineage;
         if is_other || receiving.have.iter().any(|(_, at)| *at > meta.index) {
-            // Based otherwise, or newer than what this leader has: it can't be built upon.
+            // The data received so far has a different base or is newer than this leader's snapshot.
             receiving.have.clear();
         }
         receiving.base = base;
@@ -488,7 +497,7 @@ impl Raft {
         if receiving.have.is_empty() {
             receiving.have = has.unwrap_or_default();
         }
-        receiving.taken = reached_of(&receiving.have, meta.index);
+        receiving.taken = received_up_to(&receiving.have, meta.index);
         receiving.current = Some((from, transfer, meta));
         let have = receiving.have.clone();
         self.reply_transfer(from, transfer, TransferResult::Want { base, have });
@@ -507,16 +516,16 @@ impl Raft {
         let Some((leader, number, meta)) = &receiving.current else {
             return;
         };
-        if (*leader, *number, receiving.base) != (from, transfer, base) || receiving.is_whole() {
+        if (*leader, *number, receiving.base) != (from, transfer, base) || receiving.is_complete() {
             return;
         }
         if start != receiving.taken {
-            // One before it is missing, or it came already.
-            let key = Some(reached_of(&receiving.have, meta.index));
+            // The chunk is a duplicate, or an earlier one is missing.
+            let key = Some(received_up_to(&receiving.have, meta.index));
             self.reply_transfer(from, transfer, TransferResult::Reached { key });
             return;
         }
-        let piece = ImagePiece {
+        let chunk = ImagePiece {
             meta: meta.clone(),
             base,
             reached: reached.clone(),
@@ -526,12 +535,12 @@ impl Raft {
             Some(reached) => receiving.taken = reached,
             None => receiving.whole = Some(root),
         }
-        self.image_comes();
-        self.ready.stage.push(piece);
+        self.note_snapshot_progress();
+        self.ready.stage.push(chunk);
     }
 
-    /// A piece was taken in. When the last one was, the caller installs the image and says [`Raft::installed`] or
-    /// [`Raft::install_failed`].
+    /// Reports that a chunk was stored. After the last one, the caller installs the snapshot and calls
+    /// [`Raft::installed`] or [`Raft::install_failed`].
     pub fn staged(&mut self, target: Index, base: Index, reached: Option<Vec<u8>>) {
         let Some((from, transfer, meta)) = self.receiving.current.clone() else {
             return;
@@ -539,7 +548,7 @@ impl Raft {
         if meta.index != target || self.receiving.base != base {
             return;
         }
-        let is_needed = self.needs_image(meta.index);
+        let is_needed = self.needs_snapshot(meta.index);
         let receiving = &mut self.receiving;
         match &reached {
             Some(key) => receiving.reach(key, target),
@@ -554,26 +563,27 @@ impl Raft {
         self.reply_transfer(from, transfer, TransferResult::Reached { key: reached });
     }
 
-    /// Whether an image is being received: a checkpoint of one's own would take its base away.
+    /// Returns whether a snapshot is being received. Taking a local checkpoint would invalidate its base.
     pub fn is_receiving(&self) -> bool {
         self.receiving.current.is_some()
     }
 
-    /// Whether a whole image waits to replace the state.
+    /// Returns the complete snapshot that is waiting to replace the state, if any.
     pub fn installing(&self) -> Option<&(SnapshotMeta, Root)> {
         self.receiving.installing.as_ref()
     }
 
-    /// The lineage that this server has once the image is installed.
+    /// Returns the lineage that this server will have once the snapshot is installed.
     pub fn lineage_of_image(&self) -> Lineage {
         let offered = self.receiving.lineage;
-        match offered.is_restored() && !planted(Bug::LineageNotTakenOver) {
-            true => offered,
-            false => self.lineage,
+        if offered.is_restored() && !planted(Bug::LineageNotTakenOver) {
+            offered
+        } else {
+            self.lineage
         }
     }
 
-    /// The leader goes on with the log: no image is needed.
+    /// Abandons an incoming snapshot because the leader has returned to log replication.
     pub(super) fn stop_receiving(&mut self) {
         let is_needless = self.receiving.installing.is_none() && self.lost.is_none();
         if is_needless && self.receiving.current.is_some() {
@@ -581,7 +591,7 @@ impl Raft {
         }
     }
 
-    /// The image is this server's durable state now.
+    /// Reports that the snapshot is now this server's durable state.
     pub fn installed(&mut self, meta: SnapshotMeta) {
         self.lineage = self.lineage_of_image();
         let received = std::mem::take(&mut self.receiving);
@@ -599,30 +609,31 @@ impl Raft {
             let unsaved = self.unsaved.first();
             let saved = unsaved.map_or(self.log.last(), |first| first.index - 1);
             if saved <= meta.index {
-                // What the stored log has may end before the image. Otherwise it goes on beyond, and must not begin anew.
+                // The stored log may end before the snapshot, so restart it there. A stored log that extends past the
+                // snapshot must be kept.
                 self.unsaved_mark = Some((meta.index, meta.term));
             }
         }
-        self.state_came(meta.index);
+        self.resume_after_snapshot(meta.index);
         if meta.index > self.snapshot.index {
             self.snapshot = meta;
         }
         if let Some(leader) = self.leader.filter(|_| self.role == Role::Follower) {
-            self.promise_have(leader, transfer);
+            self.send_have_when_durable(leader, transfer);
         }
     }
 
-    /// The image turned out not to be one: everything is asked for from the start.
+    /// Reports that the snapshot was invalid. The follower then requests a full snapshot.
     pub fn install_failed(&mut self) {
         self.receiving = Receiving {
-            distrusts: true,
+            needs_full_snapshot: true,
             ..Receiving::default()
         };
     }
 }
 
-/// Up to which key a follower has the state at `target`.
-fn reached_of(have: &[(Vec<u8>, Index)], target: Index) -> Vec<u8> {
+/// Returns the key up to which a follower has the state at `target`.
+fn received_up_to(have: &[(Vec<u8>, Index)], target: Index) -> Vec<u8> {
     match have.first() {
         Some((key, index)) if *index == target => key.clone(),
         _ => Vec::new(),

@@ -1,25 +1,25 @@
-//! Handing the leadership over (Raft thesis, 3.10).
+//! Leadership transfer (Raft thesis, 3.10).
 //!
-//! The leader takes no more proposals, lets the other catch up and tells it to stand for election at once. The other
-//! asks for votes in the leader's name, so that those who hear the leader do not refuse. If it has not taken over
-//! within an election timeout, the leader goes on as if nothing had been.
+//! The leader stops accepting proposals, brings the target up to date and tells it to start an election immediately.
+//! The target marks its vote requests as part of a transfer, so that servers in contact with the leader do not reject
+//! them. If the target has not taken over within an election timeout, the leader resumes normal operation.
 
 use super::{ChangeOutcome, Flow, Impossible, Message, Raft, Refused, Role};
 use crate::types::{ServerId, Term};
 
-/// A hand-over under way. It outlives the leadership, until it is known who leads next.
+/// A leadership transfer in progress. It is kept after stepping down, until the next leader is known.
 #[derive(Clone, Debug)]
 pub(super) struct Transfer {
     ticket: u64,
     pub to: ServerId,
     ticks: u32,
-    /// It was told to stand.
+    /// Whether `TimeoutNow` was sent.
     sent: bool,
 }
 
 impl Raft {
-    /// Hands the leadership to a voter; to the one that is furthest if none is named. The outcome comes in
-    /// [`super::Ready::outcomes`] under this ticket.
+    /// Transfers leadership to the given voter, or to the most up-to-date one. The outcome is reported in
+    /// [`super::Ready::outcomes`] under `ticket`.
     pub fn transfer(&mut self, ticket: u64, to: Option<ServerId>) -> Result<ServerId, Refused> {
         if self.role != Role::Leader {
             return Err(Refused::NotLeader);
@@ -50,27 +50,30 @@ impl Raft {
             sent: false,
         });
         self.send_entries(to);
-        self.hand_over();
+        self.send_timeout_now_if_ready();
         Ok(to)
     }
 
-    /// Whether this server leads and that voter could take over at once: nothing else is under way, and it keeps up.
+    /// Returns whether this server is the leader and `id` could take over immediately: it is caught up, and no transfer
+    /// or membership change is in progress.
     pub fn could_lead(&self, id: ServerId) -> bool {
         let is_quiet =
             self.transfer.is_none() && self.pending.is_none() && !self.members().is_joint();
         let keeps_up = self.progress.get(&id).is_some_and(|follower| {
-            follower.answers()
+            follower.is_responsive()
                 && matches!(follower.flow, Flow::Replicate { .. })
-                && follower.image.is_none()
+                && follower.snapshot_flow.is_none()
                 && follower.matched >= self.log.commit
         });
         self.role == Role::Leader && id != self.config.id && is_quiet && keeps_up
     }
 
-    /// The voter with the longest log among those that answer.
+    /// Returns the responsive voter with the longest log.
     pub(super) fn best_successor(&self) -> Option<ServerId> {
         let candidates = self.progress.iter().filter(|(id, follower)| {
-            follower.answers() && self.members().voters.contains(id) && follower.image().is_none()
+            follower.is_responsive()
+                && self.members().voters.contains(id)
+                && follower.snapshot_flow().is_none()
         });
         candidates
             .max_by_key(|(id, follower)| {
@@ -79,8 +82,8 @@ impl Raft {
             .map(|(&id, _)| id)
     }
 
-    /// Tells the successor to stand, once it has everything.
-    pub(super) fn hand_over(&mut self) {
+    /// Sends `TimeoutNow` to the target once it has the whole log.
+    pub(super) fn send_timeout_now_if_ready(&mut self) {
         let Some(transfer) = &mut self.transfer else {
             return;
         };
@@ -92,8 +95,7 @@ impl Raft {
             return;
         }
         transfer.sent = true;
-        // Wherever that message is, and however late it arrives, it may end this leadership at once: nobody
-        // is bound to wait any more.
+        // However late this message arrives, it can end this leadership immediately, so the lease is no longer safe.
         self.lease.give_up();
         let (to, term) = (transfer.to, self.term);
         self.send(to, Message::TimeoutNow { term });
@@ -110,7 +112,7 @@ impl Raft {
         }
     }
 
-    /// Somebody leads: whoever asked for the hand-over learns whether it is the right one.
+    /// Completes a pending transfer now that `leader` is known to be the leader.
     pub(super) fn transferred_to(&mut self, leader: ServerId) {
         if let Some(to) = self.transfer.as_ref().map(|transfer| transfer.to) {
             let index = self.log.commit;
@@ -128,7 +130,7 @@ impl Raft {
         }
     }
 
-    /// The leader wants this server to lead: no question is asked first, and nobody's patience is waited for.
+    /// Starts an election at the leader's request, without a pre-vote or waiting for a timeout.
     pub(super) fn receive_timeout_now(
         &mut self,
         from: ServerId,

@@ -1,4 +1,4 @@
-//! Committed entries become the state, and answers for those who wait.
+//! Applies committed entries to the state machine and responds to the clients waiting for them.
 
 use super::Replica;
 use crate::api::KvOp;
@@ -7,13 +7,13 @@ use crate::machine::{Applied, Command, EntryOutcome};
 use crate::raft::Impossible;
 use crate::types::{Entry, EntryKind, Index};
 
-/// Fewer entries are applied one by one.
-const TOGETHER: usize = 64;
+/// Minimum number of entries for a bulk replay. Fewer are applied one by one.
+const MIN_BULK_REPLAY_ENTRIES: usize = 64;
 
 impl Replica {
     pub(super) fn apply(&mut self, entries: Vec<Entry>) -> Result<(), Impossible> {
-        for entry in self.apply_together(entries)? {
-            self.images.count(entry.data.len() as u64);
+        for entry in self.replay_in_bulk(entries)? {
+            self.checkpointing.count(entry.data.len() as u64);
             if planted(Bug::EntrySkipped)
                 && self.raft.id().0 == 2
                 && entry.index.is_multiple_of(13)
@@ -37,7 +37,7 @@ impl Replica {
     }
 
     fn command_applied(&mut self, index: Index, command: Command, applied: Applied) {
-        self.answer_write(&command, &applied);
+        self.respond_to_write(&command, &applied);
         if let KvOp::Channel(op) = &command.op {
             self.channel_applied(op);
         }
@@ -48,27 +48,27 @@ impl Replica {
         }
     }
 
-    /// Applies entries that are many, as after a start, where nobody here waits for what one of them gives; returns those that
-    /// are still to be applied.
-    fn apply_together(&mut self, entries: Vec<Entry>) -> Result<Vec<Entry>, Impossible> {
-        let is_told = self.applied_log.is_some() || self.requests.awaits_writes();
-        if entries.len() < TOGETHER || is_told {
+    /// Replays entries in bulk if there are many (as after a restart) and no local client needs their results. Returns
+    /// the entries that still have to be applied.
+    fn replay_in_bulk(&mut self, entries: Vec<Entry>) -> Result<Vec<Entry>, Impossible> {
+        let needs_results = self.applied_log.is_some() || self.requests.awaits_writes();
+        if entries.len() < MIN_BULK_REPLAY_ENTRIES || needs_results {
             return Ok(entries);
         }
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        let told = self.machine.replay(&entries, threads);
-        let told = told.map_err(|error| Impossible(error.to_string()))?;
+        let summary = self.machine.replay(&entries, threads);
+        let summary = summary.map_err(|error| Impossible(error.to_string()))?;
         for entry in &entries {
-            self.images.count(entry.data.len() as u64);
+            self.checkpointing.count(entry.data.len() as u64);
         }
-        self.members.left |= told.members;
-        for op in &told.channels {
+        self.members.left |= summary.members;
+        for op in &summary.channels {
             self.channel_applied(op);
         }
         Ok(Vec::new())
     }
 
-    /// Keeps a record of applied commands from now on, for [`Replica::take_applied`]; simulation only needs it.
+    /// Starts recording applied commands for [`Replica::take_applied`]. Used only by the simulation.
     pub fn record_applied(&mut self) {
         self.applied_log = Some(Vec::new());
     }

@@ -1,13 +1,14 @@
-//! What goes into the archive, and when: decided by the leader of the shard, in one term after the other.
+//! Decides what a shard's leader writes to the archive, and when. Each term starts afresh.
 //!
-//! A new leader first asks how far the archive goes, then lets the log follow from there. Where it does not have that log
-//! any more, or the archive has no checkpoint yet, a checkpoint closes the gap: pages know what changed since any index, so
-//! it is an increment over whatever the archive has. Until it is there, nothing after the gap counts as archived.
+//! A new leader first queries where the archive ends, then archives the log from there. If those entries are already
+//! compacted, or the archive has no checkpoint yet, a checkpoint closes the gap. Pages track changes since any index,
+//! so it can be incremental to whatever the archive has. Until it is written, nothing after the gap counts as archived.
 //!
-//! An archive that can't be reached holds up nobody. The log waits for it up to a limit, and goes then.
+//! An unreachable archive never blocks the cluster. The log is retained for it up to a limit, and then compacted.
 //!
-//! Where there are several shards, a cluster comes back to a global snapshot. A piece of the log ends where one cuts it, and the
-//! next one is called so: then all that the snapshot has of this shard is in the archive.
+//! A cluster with several shards is restored to a global snapshot. A log chunk ends at the snapshot's cut, and the next
+//! chunk is named after the snapshot. Once that chunk exists, the archive has all of this shard's data for the
+//! snapshot.
 
 use super::Replica;
 use super::snapshots::Snapshots;
@@ -19,49 +20,48 @@ use crate::raft::Role;
 use crate::types::{ClusterId, Index, ShardId, Term};
 use std::collections::VecDeque;
 
-/// When a leader archives.
+/// Settings for when a leader writes to the archive.
 #[derive(Clone, Copy, Debug)]
 pub struct ArchiveTrigger {
     pub every_ms: u64,
     pub checkpoint_every_ms: u64,
-    /// Bytes of the log that wait for the archive.
+    /// Maximum bytes of log retained because they are not archived yet.
     pub backlog_bytes: u64,
 }
 
-/// Bytes of one piece of the log.
-const PIECE_BYTES: usize = 4 << 20;
-/// What a server that does not lead keeps of the log, so that it can go on with the archive: this leader may end before
-/// it has archived it.
-const SPARE_MS: u64 = 10_000;
-const FIRST_PAUSE_MS: u64 = 100;
-const LONGEST_PAUSE_MS: u64 = 5_000;
-/// Moments that are remembered.
-const MOST_MOMENTS: usize = 4_096;
+/// Maximum size of one archived log chunk.
+const MAX_CHUNK_BYTES: usize = 4 << 20;
+/// How much recent log a follower retains, so that it can continue the archive if the leader fails before archiving it.
+const FOLLOWER_RETENTION_MS: u64 = 10_000;
+const MIN_BACKOFF_MS: u64 = 100;
+const MAX_BACKOFF_MS: u64 = 5_000;
+/// Maximum number of samples of the applied index.
+const MAX_SAMPLES: usize = 4_096;
 
-/// See the module.
+/// A replica's archiving state.
 #[derive(Default)]
 pub struct Archiving {
-    /// The term in which this server archives; what follows is of that term.
+    /// The term in which this server is archiving. The other fields refer to this term.
     term: Term,
-    /// `None`: not asked yet.
+    /// `None` until this server starts archiving as the leader.
     stage: Option<Stage>,
-    log: Turn,
-    checkpoints: Turn,
+    log: LaneState,
+    checkpoints: LaneState,
     /// The next entry to archive.
     next: Index,
-    /// The newest checkpoint of the archive.
+    /// Index of the newest checkpoint in the archive.
     tip: Index,
-    /// Where the log begins that ends before `next`: all of it is there.
+    /// Start of the contiguous archived log that ends before `next`.
     begin: Index,
     /// The last entry that can be restored.
     reached: Index,
-    /// Entries that were never archived, until a checkpoint says so.
+    /// The range of entries that were never archived, until a checkpoint records the gap.
     missing: Option<(Index, Index)>,
-    /// Until when this server had applied no more than an index, by its own clock; the newest last.
-    moments: VecDeque<(Index, u64)>,
-    /// What the first shard says of the cluster's name.
+    /// Samples of the applied index and the local time until which it was not exceeded, newest last.
+    samples: VecDeque<(Index, u64)>,
+    /// The cluster ID, as reported by the first shard.
     pub cluster: Option<ClusterId>,
-    /// The first checkpoint from which on nothing of the log is missing in the archive; 0: there is none yet.
+    /// The first checkpoint after which the archived log has no gaps, or 0 if there is none yet.
     whole_from: Index,
     snapshots: Snapshots,
     status: ArchiveStatus,
@@ -71,79 +71,79 @@ pub struct Archiving {
 enum Stage {
     Opening,
     Open,
-    /// Until this server leads another term.
+    /// Archiving has stopped until this server becomes the leader of a later term.
     Stopped,
 }
 
-/// When a lane may begin its next work.
+/// Scheduling and backoff state of one lane (log or checkpoints).
 #[derive(Default)]
-struct Turn {
-    under_way: bool,
+struct LaneState {
+    in_progress: bool,
     due_ms: u64,
     failures: u32,
 }
 
-impl Turn {
+impl LaneState {
     fn may_begin(&self, now_ms: u64) -> bool {
-        !self.under_way && now_ms >= self.due_ms
+        !self.in_progress && now_ms >= self.due_ms
     }
 
     fn failed(&mut self, now_ms: u64) {
-        let pause = FIRST_PAUSE_MS << self.failures.min(10);
-        self.due_ms = now_ms + pause.min(LONGEST_PAUSE_MS);
+        let pause = MIN_BACKOFF_MS << self.failures.min(10);
+        self.due_ms = now_ms + pause.min(MAX_BACKOFF_MS);
         self.failures += 1;
     }
 }
 
 impl Archiving {
-    fn turn(&mut self, lane: Lane) -> &mut Turn {
+    fn lane_state(&mut self, lane: Lane) -> &mut LaneState {
         match lane {
             Lane::Log => &mut self.log,
             Lane::Checkpoints => &mut self.checkpoints,
         }
     }
 
-    /// Notes that no more than this was applied until now.
+    /// Records a sample of the applied index.
     fn note(&mut self, applied: Index, now_ms: u64) {
-        let mut newest = self.moments.iter_mut().rev();
+        let mut newest = self.samples.iter_mut().rev();
         match (newest.next(), newest.next()) {
             (Some((index, until)), _) if *index == applied => *until = now_ms,
-            // Two of one moment say all.
+            // Two samples with the same timestamp are enough.
             (Some((index, now)), Some((_, before))) if *now == now_ms && *before == now_ms => {
                 *index = applied;
             }
-            _ => self.moments.push_back((applied, now_ms)),
+            _ => self.samples.push_back((applied, now_ms)),
         }
-        if self.moments.len() > MOST_MOMENTS {
-            // Every second one: what is left says less exactly when something was applied, and never too late.
+        if self.samples.len() > MAX_SAMPLES {
+            // Drop every second sample. The estimated apply times become coarser, but are never too late.
             let mut odd = false;
-            self.moments.retain(|_| {
+            self.samples.retain(|_| {
                 odd = !odd;
                 !odd
             });
         }
     }
 
-    /// Since when there has been something after `index`, at the earliest; `None`: there is nothing.
+    /// Returns the earliest time at which an entry after `index` may have been applied, or `None` if none has been.
     fn since(&self, index: Index) -> Option<u64> {
-        let newest = self.moments.back()?;
+        let newest = self.samples.back()?;
         let known = self
-            .moments
+            .samples
             .iter()
             .rev()
             .find(|(applied, _)| *applied <= index);
         (newest.0 > index).then(|| known.map_or(0, |(_, until)| *until))
     }
 
-    /// Forgets the moments before the last one that is past.
+    /// Drops the samples before the last one that satisfies `is_past`.
     fn forget(&mut self, is_past: impl Fn(&(Index, u64)) -> bool) {
-        while self.moments.get(1).is_some_and(&is_past) {
-            self.moments.pop_front();
+        while self.samples.get(1).is_some_and(&is_past) {
+            self.samples.pop_front();
         }
     }
 
-    /// What is there now can be restored up to here.
-    fn count_reached(&mut self) {
+    /// Recomputes the last index that can be restored from the archive.
+    fn update_restorable(&mut self) {
         let joined = self.tip + 1 >= self.begin && self.tip > 0;
         let end = if joined { self.next - 1 } else { 0 };
         self.reached = self.reached.max(self.tip).max(end);
@@ -157,8 +157,8 @@ impl Archiving {
         self.reached = position.end.0;
         self.next = position.end.0 + 1;
         self.begin = self.tip + 1;
-        self.log = Turn::default();
-        self.checkpoints = Turn::default();
+        self.log = LaneState::default();
+        self.checkpoints = LaneState::default();
         self.whole_from = position.tip;
         if position.tip == 0 {
             // The first checkpoint holds everything before it.
@@ -166,7 +166,7 @@ impl Archiving {
         }
     }
 
-    /// The archive has a checkpoint at this index: what went before it was archived is not missing any more.
+    /// Records an archived checkpoint at `index`, which closes any earlier gap in the log.
     fn closed_by(&mut self, index: Index) {
         if self.whole_from == 0 && index + 1 >= self.begin {
             self.whole_from = index;
@@ -174,12 +174,12 @@ impl Archiving {
         self.missing = self.missing.filter(|(_, last)| *last > index);
     }
 
-    /// Where nothing waits, earlier failures don't count.
-    fn forget_failures(&mut self, applied: Index) {
+    /// Clears earlier failures if nothing is waiting to be archived.
+    fn clear_failures(&mut self, applied: Index) {
         if self.next > applied {
             self.log.failures = 0;
         }
-        self.count_reached();
+        self.update_restorable();
         if self.log.failures + self.checkpoints.failures == 0 && self.stage != Some(Stage::Stopped)
         {
             self.status.error = None;
@@ -192,8 +192,8 @@ impl Archiving {
     }
 }
 
-/// Whether the log of this server can be that whose `end` the archive has. `known`: the term of that entry here; 0, or `None`: it is not
-/// known, as where the log begins after it.
+/// Returns whether this server's log can be a continuation of the archived log that ends at `end`. `known` is the local
+/// term of that entry, or 0 or `None` if it is unknown, for example because it was compacted.
 fn agree(end: (Index, Term), known: Option<Term>, first: Index) -> bool {
     match known {
         Some(term) if term > 0 => term == end.1,
@@ -202,7 +202,7 @@ fn agree(end: (Index, Term), known: Option<Term>, first: Index) -> bool {
 }
 
 impl Replica {
-    /// Called after each step.
+    /// Starts any archive work that is due. Called after each step.
     pub(super) fn archive(&mut self) {
         let Some(settings) = self.config.archive else {
             return;
@@ -215,7 +215,7 @@ impl Replica {
         let leads = self.raft.role() == Role::Leader && self.raft.term_at(commit) == Some(term);
         if !leads {
             self.archiving.stage = None;
-            let spared = self.now_ms.saturating_sub(SPARE_MS);
+            let spared = self.now_ms.saturating_sub(FOLLOWER_RETENTION_MS);
             self.archiving.forget(|(_, until)| *until < spared);
             return;
         }
@@ -225,7 +225,7 @@ impl Replica {
         if self.archiving.term != term || self.archiving.stage.is_none() {
             self.archiving.term = term;
             self.archiving.stage = Some(Stage::Opening);
-            self.archiving.checkpoints = Turn::default();
+            self.archiving.checkpoints = LaneState::default();
         }
         match self.archiving.stage {
             Some(Stage::Opening) if self.archiving.checkpoints.may_begin(self.now_ms) => {
@@ -234,14 +234,17 @@ impl Replica {
             Some(Stage::Open) => {
                 self.archive_log(claim, applied, settings);
                 self.archive_checkpoint(claim, applied, settings);
-                // Nothing may be written for long, and the next snapshot by interval may be far.
+                // Request a global snapshot if the archive has none: the cluster may be idle and the next periodic one
+                // far off.
                 let Archiving {
                     snapshots,
                     next,
                     whole_from,
                     ..
                 } = &mut self.archiving;
-                if self.config.shard.is_some() && snapshots.asks(*next, *whole_from, self.now_ms) {
+                if self.config.shard.is_some()
+                    && snapshots.should_request(*next, *whole_from, self.now_ms)
+                {
                     let after = self.machine.cut().snapshot;
                     self.effects.push(super::Effect::BeginSnapshot { after });
                 }
@@ -250,7 +253,7 @@ impl Replica {
         }
     }
 
-    /// On whose behalf this leader archives: a cluster must have a name.
+    /// Returns the identity under which this leader archives, or `None` while the cluster has no ID.
     fn claim(&self) -> Option<Claim> {
         let cluster = match self.config.shard {
             Some(shard) if shard != ShardId(0) => self.archiving.cluster?,
@@ -269,7 +272,7 @@ impl Replica {
     }
 
     fn order(&mut self, claim: Claim, work: ArchiveWork) {
-        self.archiving.turn(work.lane()).under_way = true;
+        self.archiving.lane_state(work.lane()).in_progress = true;
         let order = Box::new(Order { claim, work });
         self.effects.push(super::Effect::Archive(order));
     }
@@ -288,7 +291,8 @@ impl Replica {
             if planted(Bug::LogGapUnnoticed) {
                 archiving.next = first;
             } else {
-                // It went before it was archived. What comes now counts when a checkpoint has closed the gap.
+                // Entries were compacted before they were archived. Later ones count once a checkpoint has closed the
+                // gap.
                 let before = archiving.missing.map_or(gap.0, |(first, _)| first);
                 archiving.status.gaps += u64::from(archiving.missing.is_none());
                 archiving.missing = Some((before, gap.1));
@@ -296,29 +300,31 @@ impl Replica {
                 archiving.whole_from = 0;
                 archiving.checkpoints.due_ms = self.now_ms;
                 if archiving.tip >= applied {
-                    // One is there already, and nobody may write again.
+                    // An archived checkpoint already covers the gap, and there may be no more writes to trigger
+                    // another.
                     archiving.closed_by(archiving.tip);
-                    archiving.forget_failures(applied);
+                    archiving.clear_failures(applied);
                 }
                 return;
             }
         }
         let snapshot = archiving.snapshots.before(archiving.next);
         let snapshot = snapshot.map_or(0, |(cut, _)| cut.snapshot);
-        let until = applied.min(archiving.snapshots.end_of_piece(archiving.next));
-        let entries = self.raft.entries(archiving.next, until, PIECE_BYTES);
+        let until = applied.min(archiving.snapshots.end_of_chunk(archiving.next));
+        let entries = self.raft.entries(archiving.next, until, MAX_CHUNK_BYTES);
         let last = entries.last().map_or(applied, |entry| entry.index);
-        // Whatever waits already is not kept waiting.
-        archiving.log.due_ms = match last < applied {
-            true => self.now_ms,
-            false => self.now_ms + settings.every_ms,
+        // If there is a backlog, archive the next chunk without delay.
+        archiving.log.due_ms = if last < applied {
+            self.now_ms
+        } else {
+            self.now_ms + settings.every_ms
         };
         self.order(claim, ArchiveWork::Log { entries, snapshot });
     }
 
     fn archive_checkpoint(&mut self, claim: Claim, applied: Index, settings: ArchiveTrigger) {
         let archiving = &self.archiving;
-        // One before the beginning of the log would not lead on to it.
+        // A checkpoint before the start of the archived log would not connect to it.
         let closes = applied + 1 >= archiving.begin;
         if !archiving.checkpoints.may_begin(self.now_ms) || applied <= archiving.tip || !closes {
             return;
@@ -326,7 +332,7 @@ impl Replica {
         if self.machine.has_waiting() {
             return;
         }
-        let Some(meta) = self.meta_here() else {
+        let Some(meta) = self.current_meta() else {
             return;
         };
         self.archiving.checkpoints.due_ms = self.now_ms + settings.checkpoint_every_ms;
@@ -353,10 +359,10 @@ impl Replica {
         if term != archiving.term || archiving.stage.is_none() {
             return;
         }
-        archiving.turn(lane).under_way = false;
+        archiving.lane_state(lane).in_progress = false;
         match outcome {
             ArchiveOutcome::Failed(why) => {
-                archiving.turn(lane).failed(now_ms);
+                archiving.lane_state(lane).failed(now_ms);
                 archiving.status.failures += 1;
                 archiving.status.error = Some(why);
                 return;
@@ -364,7 +370,7 @@ impl Replica {
             ArchiveOutcome::Superseded(why) => return archiving.stop(why),
             ArchiveOutcome::Opened(position) => {
                 let (end, its_term) = position.end;
-                // What the archive has of a log that this cluster does not have any more belongs to another history.
+                // If the archive ends with an entry that this cluster does not have, it belongs to a different history.
                 if !agree(
                     position.end,
                     self.raft.term_at(end),
@@ -394,21 +400,21 @@ impl Replica {
                 status.page_bytes += page_bytes;
             }
         }
-        archiving.turn(lane).failures = 0;
-        archiving.forget_failures(self.machine.applied());
+        archiving.lane_state(lane).failures = 0;
+        archiving.clear_failures(self.machine.applied());
     }
 
-    /// Up to where the archive lets the log go, of what a checkpoint at `index` makes superfluous.
-    pub(super) fn archive_lets_go(&self, index: Index) -> Index {
+    /// Returns how far the archive allows the log to be compacted, given a checkpoint at `index`.
+    pub(super) fn archive_compaction_limit(&self, index: Index) -> Index {
         let Some(settings) = self.config.archive else {
             return index;
         };
         let archiving = &self.archiving;
         let done = match archiving.stage {
             Some(Stage::Open) => archiving.next - 1,
-            // It may lead next, and go on.
+            // This server may become the leader and have to continue the archive.
             None => archiving
-                .moments
+                .samples
                 .front()
                 .map_or(index, |(applied, _)| *applied),
             Some(Stage::Opening) => 0,
@@ -444,11 +450,11 @@ impl Replica {
             status.missing = archiving.missing;
         }
         if archiving.stage.is_some() && self.config.shard.is_some() {
-            // All shards go back to the same snapshot.
+            // All shards are restored to the same global snapshot.
             let (cut, passed_ms) = archiving.snapshots.newest_archived();
             status.snapshot = cut.snapshot;
             status.index = cut.index;
-            // The entry that cuts the log is no loss.
+            // The snapshot's marker entry does not count as lost data.
             let after = self.machine.applied().saturating_sub(cut.index);
             status.lag_entries = after.saturating_sub(u64::from(cut.snapshot > 0));
             status.lag_ms = match status.lag_entries {
@@ -465,11 +471,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_archive_goes_on_from_an_end_that_the_log_has_or_had() {
+    fn an_archive_continues_only_from_an_entry_of_this_log() {
         assert!(agree((61, 7), Some(7), 40));
         assert!(!agree((61, 7), Some(8), 40), "another entry is there");
         assert!(!agree((61, 7), None, 40), "the log ends before");
-        // It begins right after that entry, or later.
+        // The log starts right after that entry, or later.
         assert!(agree((61, 7), Some(0), 62) && agree((61, 7), None, 80));
         assert!(agree((0, 0), Some(0), 1), "nothing is archived");
     }

@@ -1,12 +1,13 @@
-//! The way of messages between shards ([`crate::machine::ChannelOp`]).
+//! Delivers messages between shards ([`crate::machine::ChannelOp`]).
 //!
-//! Every server has all shards, so nothing crosses the network here: the replica that leads the sender's shard offers what is in
-//! its outbox to the replica of the receiver's shard on the same server, which proposes to take it, whoever leads
-//! there. Each replica that has applied this tells its neighbour, and the one that leads proposes to forget it. Anything may be
-//! lost on the way, and is offered again.
+//! Every server hosts all shards, so delivery is local. The leader of the sending shard offers its outbox to the
+//! receiving shard's replica on the same server, which proposes to take the messages, whether or not it is the leader.
+//! Each replica that applies that entry notifies the sending shard's local replica, whose leader then proposes to
+//! remove the messages from the outbox. Any step may be lost, in which case the messages are offered again.
 //!
-//! A server that begins a global snapshot tells all its replicas, and those that lead let it cut their logs. Elsewhere, the first
-//! replica that applies such an entry tells the others on its server, if no message has brought it before.
+//! A server that starts a global snapshot notifies all its replicas, and those that are leaders append a marker to
+//! their logs. On other servers, the first replica to apply such a marker notifies the other local replicas, unless a
+//! message has already carried the snapshot number to them.
 
 use super::{Effect, Input, Replica};
 use crate::api::KvOp;
@@ -16,15 +17,16 @@ use crate::raft::{Impossible, Role};
 use crate::types::ShardId;
 use std::collections::BTreeMap;
 
-/// What was not taken within this time is offered again.
-const AGAIN_MS: u64 = 250;
-/// Between two entries that forget what was taken.
+/// Messages that are not taken within this time are offered again.
+const REOFFER_MS: u64 = 250;
+/// Minimum interval between proposals that remove delivered messages from the outbox.
 const FORGET_EVERY_MS: u64 = 50;
 
 #[derive(Default)]
 pub struct Channels {
     offered: BTreeMap<ShardId, Offered>,
-    /// What other shards have taken, as far as was heard, and the newest snapshot that they had passed by then.
+    /// For each other shard, the last message it is known to have taken and the newest global snapshot it had passed by
+    /// then.
     taken: BTreeMap<ShardId, (u64, u64)>,
     forgot_ms: u64,
     snapshot: Snapshot,
@@ -33,24 +35,24 @@ pub struct Channels {
 /// Numbers of global snapshots.
 #[derive(Default)]
 struct Snapshot {
-    /// The newest one that all shards on this server were told of.
+    /// The newest snapshot that was announced to all shards on this server.
     ordered: u64,
-    /// The last one that was proposed, and when it may be again.
+    /// The last snapshot that was proposed. `again_ms` is when the proposal may be repeated.
     proposed: u64,
     again_ms: u64,
 }
 
-/// What was offered to one shard.
+/// The messages offered to one shard.
 #[derive(Clone, Copy, Default)]
 struct Offered {
-    /// The first message that was not taken, and since when it is that.
+    /// The first message not yet taken. `since_ms` is when it was last offered.
     first: u64,
     since_ms: u64,
     last: u64,
 }
 
 impl Replica {
-    /// Offers what waits in the outbox.
+    /// Offers the messages in the outbox to their shards.
     pub(super) fn offer_messages(&mut self) {
         if self.raft.role() != Role::Leader {
             self.channels.offered.clear();
@@ -60,7 +62,7 @@ impl Replica {
         for (shard, first, last) in waiting {
             let offered = self.channels.offered.entry(shard).or_default();
             let waits = offered.first == first;
-            if !waits || self.now_ms >= offered.since_ms + AGAIN_MS {
+            if !waits || self.now_ms >= offered.since_ms + REOFFER_MS {
                 offered.since_ms = self.now_ms;
                 offered.first = first;
                 if waits {
@@ -77,16 +79,17 @@ impl Replica {
                 from: self.config.shard.unwrap_or_default(),
                 first: from,
                 messages,
-                snapshot: match planted(Bug::SnapshotOvertaken) {
-                    true => 0,
-                    false => self.machine.cut().snapshot,
+                snapshot: if planted(Bug::SnapshotOvertaken) {
+                    0
+                } else {
+                    self.machine.cut().snapshot
                 },
             };
-            self.tell_shard(shard, input);
+            self.send_to_shard(shard, input);
         }
     }
 
-    /// Another shard offers messages.
+    /// Proposes to take the messages that another shard offers.
     pub(super) fn take_offered(
         &mut self,
         from: ShardId,
@@ -95,7 +98,7 @@ impl Replica {
         snapshot: u64,
     ) -> Result<(), Impossible> {
         if self.machine.taken_from(from) + 1 >= first + messages.len() as u64 {
-            self.tell_taken(from);
+            self.report_taken(from);
             return Ok(());
         }
         self.propose_channel(ChannelOp::Take {
@@ -106,34 +109,34 @@ impl Replica {
         })
     }
 
-    /// An entry of a channel was applied.
+    /// Notifies the sender after an entry that takes its messages was applied.
     pub(super) fn channel_applied(&mut self, op: &ChannelOp) {
         if let ChannelOp::Take { from, .. } = op {
-            self.tell_taken(*from);
+            self.report_taken(*from);
         }
     }
 
-    fn tell_taken(&mut self, from: ShardId) {
+    fn report_taken(&mut self, from: ShardId) {
         let input = Input::TakenBy {
             by: self.config.shard.unwrap_or_default(),
             up_to: self.machine.taken_from(from),
             snapshot: self.machine.cut().snapshot,
         };
-        self.tell_shard(from, input);
+        self.send_to_shard(from, input);
     }
 
-    fn tell_shard(&mut self, shard: ShardId, input: Input) {
+    fn send_to_shard(&mut self, shard: ShardId, input: Input) {
         let input = Box::new(input);
         self.effects.push(Effect::ToShard { shard, input });
     }
 
-    /// Another shard has taken messages of this one.
+    /// Records that another shard has taken this shard's messages up to `up_to`.
     pub(super) fn taken_by(&mut self, by: ShardId, up_to: u64, snapshot: u64) {
         let known = self.channels.taken.entry(by).or_default();
         *known = (up_to.max(known.0), snapshot.max(known.1));
     }
 
-    /// What others have taken need not be kept.
+    /// Proposes to remove delivered messages from the outbox.
     pub(super) fn forget_taken(&mut self) -> Result<(), Impossible> {
         if self.raft.role() != Role::Leader
             || self.now_ms < self.channels.forgot_ms + FORGET_EVERY_MS
@@ -149,9 +152,10 @@ impl Replica {
             }
             if let Some((up_to, snapshot)) = taken.filter(|(up_to, _)| *up_to >= first) {
                 self.channels.forgot_ms = self.now_ms;
-                let snapshot = match planted(Bug::ForgottenBeforeSnapshot) {
-                    true => 0,
-                    false => snapshot,
+                let snapshot = if planted(Bug::ForgottenBeforeSnapshot) {
+                    0
+                } else {
+                    snapshot
                 };
                 self.propose_channel(ChannelOp::Taken {
                     by,
@@ -169,21 +173,22 @@ impl Replica {
         self.pass_snapshot()
     }
 
-    /// Lets the newest snapshot that was ordered cut the log, if nothing has done so yet.
+    /// Proposes the marker for the newest requested global snapshot, unless the log already has it.
     pub(super) fn pass_snapshot(&mut self) -> Result<(), Impossible> {
         let now_ms = self.now_ms;
         let snapshot = &mut self.channels.snapshot;
         let number = snapshot.ordered;
-        let under_way = snapshot.proposed == number && now_ms < snapshot.again_ms;
-        if number <= self.machine.cut().snapshot || self.raft.role() != Role::Leader || under_way {
+        let in_progress = snapshot.proposed == number && now_ms < snapshot.again_ms;
+        if number <= self.machine.cut().snapshot || self.raft.role() != Role::Leader || in_progress
+        {
             return Ok(());
         }
-        (snapshot.proposed, snapshot.again_ms) = (number, now_ms + AGAIN_MS);
+        (snapshot.proposed, snapshot.again_ms) = (number, now_ms + REOFFER_MS);
         self.propose_channel(ChannelOp::Snapshot(number))
     }
 
-    /// The other shards on this server hear of a snapshot that has come by this one's log.
-    pub(super) fn tell_snapshot(&mut self) {
+    /// Announces a global snapshot that arrived through this shard's log to the other shards on this server.
+    pub(super) fn announce_snapshot(&mut self) {
         let passed = self.machine.cut().snapshot;
         if self.config.shard.is_some() && passed > self.channels.snapshot.ordered {
             self.channels.snapshot.ordered = passed;
@@ -197,7 +202,7 @@ impl Replica {
             session: None,
             op: KvOp::Channel(op),
         };
-        // Where nobody leads it is lost, and offered again.
+        // Without a leader the proposal is dropped, and retried later.
         self.raft.propose(command.encode().into()).map(|_| ())
     }
 }

@@ -1,4 +1,5 @@
-//! Checkpoints, captures for followers, and installed images: when one begins, and what follows when it is done.
+//! Decides when to write checkpoints, capture snapshots for followers and install received snapshots, and what to do
+//! when each completes.
 
 use super::{CaptureBy, Effect, Replica, Retention};
 use crate::api::{CheckpointStatus, InstallStatus};
@@ -12,44 +13,44 @@ use crate::types::{Index, Root, ServerId, SnapshotMeta};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
-pub struct Images {
+pub struct CheckpointState {
     /// The files to restart from, oldest first.
     chain: Vec<FileRef>,
-    /// A checkpoint is being written.
+    /// Whether a checkpoint is being written.
     pub writing: bool,
-    /// One was asked for by hand, or for the sake of the log.
+    /// Whether a checkpoint was requested, manually or in order to compact the log.
     pub wanted: bool,
-    /// A whole image is being verified and committed.
+    /// Whether a complete snapshot is being verified and committed.
     installing: bool,
     last_index: Index,
     last_ms: u64,
     /// Bytes of commands since the last capture for a checkpoint.
     since_capture: u64,
-    /// Bytes of commands that are in the log only.
+    /// Bytes of commands that no checkpoint covers yet.
     pub backlog: u64,
     /// Index of the oldest restore point, as far as known.
     pub oldest: Index,
-    /// Followers that wait for an image.
-    pub asked: BTreeSet<ServerId>,
-    /// Captures that were handed out for transfers.
+    /// Followers that are waiting for a snapshot.
+    pub waiting_followers: BTreeSet<ServerId>,
+    /// Numbers of the transfers for which a capture is held.
     held: Vec<u64>,
-    /// Bytes of the image that is being received.
+    /// Bytes received so far of the incoming snapshot.
     receiving_bytes: u64,
     receiving_base: Index,
-    /// The checkpoint that is due was put off.
+    /// Whether the checkpoint that is due has been deferred.
     deferring: bool,
     pub status: InstallStatus,
     pub checkpoint: CheckpointStatus,
 }
 
-impl Images {
+impl CheckpointState {
     pub fn new(chain: Vec<FileRef>) -> Self {
-        let mut images = Self {
+        let mut checkpointing = Self {
             last_index: chain.last().map_or(0, |file| file.meta.index),
             ..Self::default()
         };
-        images.follow(chain);
-        images
+        checkpointing.set_chain(chain);
+        checkpointing
     }
 
     pub fn count(&mut self, bytes: u64) {
@@ -64,7 +65,7 @@ impl Images {
         self.receiving_base = piece.base;
     }
 
-    /// Whether somebody holds the state as it was: then nothing that is let go leaves the memory.
+    /// Returns whether a capture of the state is held. Evicting pages would free no memory in that case.
     pub fn holds_captures(&self) -> bool {
         self.writing || self.installing || !self.held.is_empty()
     }
@@ -73,8 +74,8 @@ impl Images {
         (self.last_index, self.last_ms, self.since_capture) = (index, now_ms, 0);
     }
 
-    /// The chain is this now.
-    fn follow(&mut self, chain: Vec<FileRef>) {
+    /// Replaces the checkpoint chain and updates the status.
+    fn set_chain(&mut self, chain: Vec<FileRef>) {
         let checkpoint = &mut self.checkpoint;
         if let Some(tip) = chain.last() {
             checkpoint.index = tip.meta.index;
@@ -94,45 +95,53 @@ impl Replica {
         let applied = self.machine.applied();
         let trigger = self.config.checkpoint;
         let reached = |limit: Option<u64>, value: u64| limit.is_some_and(|limit| value >= limit);
-        let images = &self.images;
-        // Whatever the triggers: the log must not grow until writes are refused.
+        let checkpointing = &self.checkpointing;
+        // Regardless of the triggers, the log must not grow to the point where writes are rejected.
         let behind = self.checkpoints_fall_behind() || self.memory_wants_checkpoint();
-        let due = images.wanted
+        let due = checkpointing.wanted
             || behind
-            || reached(trigger.entries, applied - images.last_index)
-            || reached(trigger.bytes, images.since_capture)
-            || reached(trigger.millis, self.now_ms.saturating_sub(images.last_ms));
+            || reached(trigger.entries, applied - checkpointing.last_index)
+            || reached(trigger.bytes, checkpointing.since_capture)
+            || reached(
+                trigger.millis,
+                self.now_ms.saturating_sub(checkpointing.last_ms),
+            );
         if !due
-            || images.writing
-            || images.installing
+            || checkpointing.writing
+            || checkpointing.installing
             || self.machine.has_waiting()
             || self.raft.is_receiving()
-            || applied <= images.checkpoint.index
+            || applied <= checkpointing.checkpoint.index
         {
             return;
         }
-        let Some(meta) = self.meta_here() else {
+        let Some(meta) = self.current_meta() else {
             return;
         };
         let (state, changed) = {
             let counters = self.machine.counters();
             (counters.bytes, counters.changed_bytes)
         };
-        let may_wait = !self.images.wanted && !behind && !self.images.chain.is_empty();
+        let may_wait =
+            !self.checkpointing.wanted && !behind && !self.checkpointing.chain.is_empty();
         if may_wait && !self.is_worth_writing(state, changed) {
-            // It would cost more than it saves: the log grows instead, until it outweighs the changes.
-            if !std::mem::replace(&mut self.images.deferring, true) {
-                self.images.checkpoint.deferred += 1;
+            // The checkpoint would cost more than it saves. Let the log grow until it outweighs the changed pages.
+            if !std::mem::replace(&mut self.checkpointing.deferring, true) {
+                self.checkpointing.checkpoint.deferred += 1;
             }
             return;
         }
-        let mut plan = chain::plan(self.config.mode, &self.images.chain, state, changed);
-        let is_proved = self.images.chain.iter().all(|file| file.proved.is_some());
-        if self.config.memory.is_some() && !is_proved {
-            // Only files that were read back can be relied on for what is in no memory.
+        let mut plan = chain::plan(self.config.mode, &self.checkpointing.chain, state, changed);
+        let is_verified = self
+            .checkpointing
+            .chain
+            .iter()
+            .all(|file| file.proved.is_some());
+        if self.config.memory.is_some() && !is_verified {
+            // Evicted pages may only be backed by files that were verified by reading them back.
             plan = Plan::FULL;
         }
-        // The state at exactly this index: nothing is applied between the decision and the capture.
+        // This is the state at exactly this index, because nothing is applied between the decision and the capture.
         let captured = match self.config.capture {
             CaptureBy::Cow | CaptureBy::Stop => Captured::state(self.machine.capture()),
             CaptureBy::DirtyFlush => {
@@ -145,14 +154,14 @@ impl Replica {
             }
         };
         if self.machine.broken().is_some() {
-            // A part that was loaded for it is: the next step sees to that.
+            // A part loaded for the capture is corrupt. The next step deals with it.
             return;
         }
-        self.images.wanted = false;
-        self.images.deferring = false;
-        self.images.writing = true;
-        self.images.began(applied, self.now_ms);
-        self.images.checkpoint.bytes_changed += changed;
+        self.checkpointing.wanted = false;
+        self.checkpointing.deferring = false;
+        self.checkpointing.writing = true;
+        self.checkpointing.began(applied, self.now_ms);
+        self.checkpointing.checkpoint.bytes_changed += changed;
         self.machine.mark_captured();
         if planted(Bug::TruncateBeforeManifest) {
             self.effects.push(Effect::TruncateLog {
@@ -169,19 +178,20 @@ impl Replica {
         });
     }
 
-    /// Whether a checkpoint of now costs no more than its share: it has its part of the state, or the log that it makes
-    /// superfluous is larger. Who wants all of the state every time gets it.
+    /// Returns whether a checkpoint is worth its cost now: enough of the state has changed, or the log that it replaces
+    /// is larger than the changes. Always true in full mode.
     fn is_worth_writing(&self, state_bytes: u64, changed_bytes: u64) -> bool {
-        let images = &self.images;
-        let entries = self.machine.applied() - images.last_index;
-        let log_bytes = images.since_capture + entries * log::ENTRY_OVERHEAD;
+        let checkpointing = &self.checkpointing;
+        let entries = self.machine.applied() - checkpointing.last_index;
+        let log_bytes = checkpointing.since_capture + entries * log::ENTRY_OVERHEAD;
         self.config.mode == Mode::Full
             || chain::worth_it(state_bytes, changed_bytes)
             || changed_bytes <= log_bytes
     }
 
-    /// What a capture of now would stand for; `None` while the term of the last applied entry is not known.
-    pub(super) fn meta_here(&self) -> Option<SnapshotMeta> {
+    /// Returns the metadata for a capture of the current state, or `None` if the term of the last applied entry is
+    /// unknown.
+    pub(super) fn current_meta(&self) -> Option<SnapshotMeta> {
         let index = self.machine.applied();
         Some(SnapshotMeta {
             index,
@@ -201,92 +211,93 @@ impl Replica {
         chain: Vec<FileRef>,
         millis: f64,
     ) {
-        self.images.writing = false;
-        self.images.follow(chain);
-        self.images.backlog = self.images.since_capture;
-        let checkpoint = &mut self.images.checkpoint;
+        self.checkpointing.writing = false;
+        self.checkpointing.set_chain(chain);
+        self.checkpointing.backlog = self.checkpointing.since_capture;
+        let checkpoint = &mut self.checkpointing.checkpoint;
         if let Some(file) = file {
             checkpoint.written += 1;
             checkpoint.bytes_written += file.bytes;
         }
         checkpoint.last_duration_ms = millis;
-        // Only now is the log before it superfluous.
-        self.cut_log(meta);
+        // The log may be compacted only now that the checkpoint is durable.
+        self.compact_log(meta);
     }
 
     pub(super) fn release_log(&mut self, worth: u64) {
         if self.lost.is_some() {
             return;
         }
-        if self.machine.applied() > self.images.checkpoint.index {
-            self.images.wanted |= self.machine.counters().changed_bytes <= worth;
+        if self.machine.applied() > self.checkpointing.checkpoint.index {
+            self.checkpointing.wanted |= self.machine.counters().changed_bytes <= worth;
         } else {
-            self.cut_log_at_tip();
+            self.compact_log_to_newest_checkpoint();
         }
     }
 
-    /// This server may have ended after its last checkpoint and before the log was cut: the next start would read all of that again.
-    pub(super) fn cut_log_left_by_crash(&mut self) {
-        // What of it the archive still lacks is not known yet.
+    /// Compacts the log in case the server crashed between its last checkpoint and the compaction. Otherwise the next
+    /// start would read those entries again.
+    pub(super) fn compact_log_after_restart(&mut self) {
+        // With an archive, it is not yet known which entries must be retained for it.
         if self.config.archive.is_none() {
-            self.cut_log_at_tip();
+            self.compact_log_to_newest_checkpoint();
         }
     }
 
-    fn cut_log_at_tip(&mut self) {
-        if let Some(tip) = self.images.chain.last() {
-            self.cut_log(tip.meta.clone());
+    fn compact_log_to_newest_checkpoint(&mut self) {
+        if let Some(tip) = self.checkpointing.chain.last() {
+            self.compact_log(tip.meta.clone());
         }
     }
 
-    fn cut_log(&mut self, meta: SnapshotMeta) {
+    fn compact_log(&mut self, meta: SnapshotMeta) {
         let index = meta.index;
-        let compact_to = self.keeps_after(index);
+        let compact_to = self.compaction_limit(index);
         self.raft.checkpointed(meta, compact_to);
         self.effects.push(Effect::TruncateLog {
             first: self.raft.first_index(),
-            covered: index.min(self.archive_lets_go(index)),
-            oldest: self.images.oldest,
+            covered: index.min(self.archive_compaction_limit(index)),
+            oldest: self.checkpointing.oldest,
         });
     }
 
-    /// Up to where the log may be forgotten when there is a checkpoint at `index`.
-    fn keeps_after(&self, index: Index) -> Index {
+    /// Returns the index up to which the log may be compacted, given a checkpoint at `index`.
+    fn compaction_limit(&self, index: Index) -> Index {
         let policy = match self.config.retention {
             Retention::Discard => index,
             Retention::Trailing(entries) => index.saturating_sub(entries),
             Retention::KeepForFollowers(bytes) => {
-                let everybody = self.raft.matched_by_all().unwrap_or(0);
-                everybody
+                let min_matched = self.raft.matched_by_all().unwrap_or(0);
+                min_matched
                     .max(self.raft.lowest_within(index, bytes))
                     .min(index)
             }
         };
-        let policy = policy.min(self.archive_lets_go(index));
-        let images = self.raft.transfers();
-        match images.iter().map(|(_, index)| *index).min() {
-            // An image under way is of use only with the log after it.
-            Some(under_way) if under_way < policy => {
+        let policy = policy.min(self.archive_compaction_limit(index));
+        let transfers = self.raft.transfers();
+        match transfers.iter().map(|(_, index)| *index).min() {
+            // A snapshot in transit is useful only together with the log after it.
+            Some(in_progress) if in_progress < policy => {
                 let within = self.raft.lowest_within(policy, self.config.pinned_bytes);
-                under_way.max(within).min(policy)
+                in_progress.max(within).min(policy)
             }
             _ => policy,
         }
     }
 
-    /// Offers an image to the followers that need one, once nothing has to be loaded for it.
+    /// Offers snapshots to the followers that need one, once no deferred changes remain.
     pub(super) fn capture_for_followers(&mut self) {
-        if self.images.asked.is_empty() || self.machine.has_waiting() {
+        if self.checkpointing.waiting_followers.is_empty() || self.machine.has_waiting() {
             return;
         }
-        for follower in std::mem::take(&mut self.images.asked) {
+        for follower in std::mem::take(&mut self.checkpointing.waiting_followers) {
             self.capture_for(follower);
         }
     }
 
-    /// A follower needs an image: of the state as it is now.
+    /// Captures the current state and offers it to a follower.
     fn capture_for(&mut self, follower: ServerId) {
-        let Some(mut meta) = self.meta_here() else {
+        let Some(mut meta) = self.current_meta() else {
             return;
         };
         if planted(Bug::ImageNewerThanItsIndex)
@@ -295,38 +306,39 @@ impl Replica {
             (meta.index, meta.term) = (meta.index - 1, term);
         }
         if let Some(transfer) = self.raft.offer(follower, meta) {
-            self.images.held.push(transfer);
-            self.images.status.sent += 1;
+            self.checkpointing.held.push(transfer);
+            self.checkpointing.status.sent += 1;
             let capture = Box::new(self.machine.capture());
             self.effects.push(Effect::HoldCapture { transfer, capture });
         }
     }
 
-    /// Captures whose transfers have ended need not be held.
-    pub(super) fn let_captures_go(&mut self) {
-        if self.images.held.is_empty() {
+    /// Releases the captures of transfers that have ended.
+    pub(super) fn release_captures(&mut self) {
+        if self.checkpointing.held.is_empty() {
             return;
         }
         let needed = self.raft.transfers();
-        let held = self.images.held.len();
-        self.images
+        let held = self.checkpointing.held.len();
+        self.checkpointing
             .held
             .retain(|held| needed.iter().any(|(number, _)| number == held));
-        if self.images.held.len() < held {
+        if self.checkpointing.held.len() < held {
             self.effects
-                .push(Effect::KeepCaptures(self.images.held.clone()));
+                .push(Effect::KeepCaptures(self.checkpointing.held.clone()));
         }
     }
 
-    pub(super) fn begin_install_if_whole(&mut self) {
-        // One writer of images at a time: a checkpoint under way goes first.
-        if self.images.installing || self.images.writing || self.machine.has_waiting() {
+    pub(super) fn begin_install_if_complete(&mut self) {
+        // Checkpoints and installs share one writer, so a checkpoint in progress finishes first.
+        if self.checkpointing.installing || self.checkpointing.writing || self.machine.has_waiting()
+        {
             return;
         }
         if let Some((meta, root)) = self.raft.installing().cloned() {
-            self.images.installing = true;
-            let is_sound = self.lost.is_none();
-            let live = is_sound.then(|| Box::new(self.machine.capture()));
+            self.checkpointing.installing = true;
+            let is_intact = self.lost.is_none();
+            let live = is_intact.then(|| Box::new(self.machine.capture()));
             let lineage = self.raft.lineage_of_image();
             self.effects.push(Effect::Install {
                 meta,
@@ -337,16 +349,16 @@ impl Replica {
         }
     }
 
-    pub(super) fn image_installed(
+    pub(super) fn snapshot_installed(
         &mut self,
         meta: SnapshotMeta,
         machine: Machine,
         chain: Vec<FileRef>,
     ) -> Result<(), Impossible> {
-        self.images.installing = false;
+        self.checkpointing.installing = false;
         if machine.applied() != meta.index {
             return Err(Impossible(format!(
-                "the image of {} has applied {}",
+                "the snapshot at index {} has applied index {}",
                 meta.index,
                 machine.applied()
             )));
@@ -358,31 +370,31 @@ impl Replica {
                 self.machine = machine;
             }
             self.lost = None;
-            self.images.began(meta.index, self.now_ms);
-            self.images.backlog = 0;
-            self.answer_writes_of_image()?;
+            self.checkpointing.began(meta.index, self.now_ms);
+            self.checkpointing.backlog = 0;
+            self.respond_to_writes_in_snapshot()?;
         }
-        let images = &mut self.images;
-        let status = &mut images.status;
+        let checkpointing = &mut self.checkpointing;
+        let status = &mut checkpointing.status;
         status.installed += 1;
         status.installed_total += 1;
-        status.installed_delta += u64::from(images.receiving_base > 0);
-        status.last_bytes = std::mem::take(&mut images.receiving_bytes);
+        status.installed_delta += u64::from(checkpointing.receiving_base > 0);
+        status.last_bytes = std::mem::take(&mut checkpointing.receiving_bytes);
         status.last_full_bytes = self.machine.counters().bytes;
-        status.last_base = images.receiving_base;
-        images.follow(chain);
+        status.last_base = checkpointing.receiving_base;
+        checkpointing.set_chain(chain);
         self.raft.installed(meta);
         self.effects.push(Effect::TruncateLog {
             first: self.raft.first_index(),
             covered: 0,
-            oldest: self.images.oldest,
+            oldest: self.checkpointing.oldest,
         });
         Ok(())
     }
 
-    pub(super) fn image_refused(&mut self) {
-        self.images.installing = false;
-        self.images.receiving_bytes = 0;
+    pub(super) fn snapshot_rejected(&mut self) {
+        self.checkpointing.installing = false;
+        self.checkpointing.receiving_bytes = 0;
         self.raft.install_failed();
     }
 }

@@ -1,4 +1,4 @@
-//! What can be chosen for a replica.
+//! Replica configuration.
 
 use super::ArchiveTrigger;
 use crate::checkpoint::chain::Mode;
@@ -13,58 +13,59 @@ pub struct Config {
     pub mode: Mode,
     pub capture: CaptureBy,
     pub retention: Retention,
-    /// Bytes of the log after the last checkpoint beyond which a leader takes no more writes.
+    /// Bytes of log after the last checkpoint above which the leader rejects writes.
     pub backlog_bytes: u64,
-    /// Bytes of the log that are kept for an image under way, so that it is of use when it arrives.
+    /// Maximum bytes of log retained for a snapshot in transit, so that the follower can continue from it.
     pub pinned_bytes: u64,
     pub reads: Reads,
     pub ack: Ack,
-    /// Which one of several shards this is; `None`: there is only one.
+    /// This replica's shard, or `None` if there is only one.
     pub shard: Option<ShardId>,
     /// `None`: nothing is archived.
     pub archive: Option<ArchiveTrigger>,
-    /// Of the state, so many bytes are to be in memory; `None`: all.
+    /// Maximum bytes of state to keep in memory, or `None` for no limit.
     pub memory: Option<u64>,
 }
 
-/// How the state at an index is held while it is written.
+/// How the state at an index is preserved while a checkpoint is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CaptureBy {
-    /// By a reference to all of it; changed pages are picked while writing.
+    /// Copy on write: holds a reference to the whole state, and selects the changed pages while writing.
     Cow,
-    /// By references to the changed pages, picked at once.
+    /// Collects references to the changed pages up front.
     DirtyFlush,
-    /// Not at all: nothing is applied until it is written. For comparison.
+    /// Stops applying entries until the checkpoint is written. A baseline for comparison.
     Stop,
 }
 
-/// What of the log before a checkpoint stays for followers that are behind.
+/// How much of the log before a checkpoint is retained for lagging followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
     Discard,
-    /// So many entries.
+    /// Retains this many entries.
     Trailing(u64),
-    /// What a follower lacks, up to so many bytes.
+    /// Retains the entries that any follower is missing, up to this many bytes.
     KeepForFollowers(u64),
 }
 
-/// When a checkpoint is due: as soon as one of these is reached. All absent: only by hand.
+/// A checkpoint is due as soon as any of these limits is reached. If none is set, checkpoints are only taken on
+/// request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Trigger {
     pub entries: Option<u64>,
-    /// Bytes of commands since the last one.
+    /// Bytes of commands since the last checkpoint.
     pub bytes: Option<u64>,
     pub millis: Option<u64>,
 }
 
-/// What a read promises.
+/// The consistency of reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
     Linearizable,
-    /// Linearizable as long as clocks run at about the same pace: the leader answers by itself while it holds a
+    /// Linearizable as long as clocks run at about the same rate. The leader serves reads locally while it holds a
     /// lease ([`raft::Config::lease_ms`]).
     Lease,
-    /// Unsafe, for experiments: any server answers from its own state, however old.
+    /// Unsafe, for experiments: any server serves reads from its own state, however stale.
     Local,
 }
 
@@ -73,6 +74,6 @@ pub enum Reads {
 pub enum Ack {
     /// When a majority has it and this server applied it.
     Quorum,
-    /// Unsafe, for experiments: as soon as the leader has taken it, before anybody else has it.
+    /// Unsafe, for experiments: as soon as the leader has appended it, before it is replicated.
     Leader,
 }

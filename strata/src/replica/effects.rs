@@ -1,4 +1,4 @@
-//! What a replica takes, and what it wants done: it touches no disk, network or clock itself.
+//! The inputs and effects of a replica, which never accesses the disk, network or clock itself.
 
 use super::Admin;
 use super::Standing;
@@ -13,14 +13,14 @@ use crate::types::{ClusterId, Index, Lineage, Root, ServerId, ShardId, SnapshotM
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Names a client's request until it is answered.
+/// Identifies a client request until its response is sent.
 pub type Ticket = u64;
 
 #[derive(Debug)]
-// The largest one is rare, and none is kept in numbers.
+// The largest variant is rare, and inputs are never stored in large numbers.
 #[allow(clippy::large_enum_variant)]
 pub enum Input {
-    /// Time passed; `now_ms` counts from any fixed moment.
+    /// Time has passed. `now_ms` may have any fixed origin.
     Tick {
         now_ms: u64,
     },
@@ -32,21 +32,21 @@ pub enum Input {
         ticket: Ticket,
         request: Request,
     },
-    /// An operator's request; answered like a client's.
+    /// An operator's request, which gets a response like a client's.
     Admin {
         ticket: Ticket,
         request: Admin,
         timeout_ms: u64,
     },
-    /// Nobody waits for the answers to these requests any more. They may still take effect.
+    /// The clients of these requests have stopped waiting. The requests may still take effect.
     Abandoned {
         tickets: BTreeSet<Ticket>,
     },
-    /// The process of this server seems to have ended: see [`crate::raft::Raft::suspect`].
+    /// The process of `server` appears to have crashed. See [`crate::raft::Raft::suspect`].
     Ended {
         server: ServerId,
     },
-    /// This one takes connections, for the first time or again: see [`crate::raft::Raft::returned`].
+    /// `server` accepts connections, for the first time or again. See [`crate::raft::Raft::returned`].
     Returned {
         server: ServerId,
     },
@@ -54,7 +54,7 @@ pub enum Input {
     Stored {
         sequence: u64,
     },
-    /// Answers [`Effect::WriteCheckpoint`], with the chain as it is now.
+    /// The result of [`Effect::WriteCheckpoint`], with the new chain.
     CheckpointWritten {
         meta: SnapshotMeta,
         file: Option<FileRef>,
@@ -63,63 +63,64 @@ pub enum Input {
         oldest: Index,
         millis: f64,
     },
-    /// A checkpoint is wanted now.
+    /// Requests a checkpoint now.
     Checkpoint,
-    /// The log that all shards share can't be cut because of this one: a checkpoint that writes so many bytes is worth it.
+    /// This shard prevents compaction of the shared log. It should take a checkpoint if that writes at most `worth`
+    /// bytes.
     ReleaseLog {
         worth: u64,
     },
-    /// Another shard has messages for this one, of which the first has this number.
+    /// Another shard offers messages to this one, numbered from `first`.
     Offered {
         from: ShardId,
         first: u64,
         messages: Vec<ShardMessage>,
-        /// The newest global snapshot that it has passed.
+        /// The newest global snapshot that the sender has passed.
         snapshot: u64,
     },
-    /// That shard has taken all of this one's messages up to here.
+    /// Shard `by` has taken this shard's messages up to `up_to`.
     TakenBy {
         by: ShardId,
         up_to: u64,
-        /// The newest global snapshot that it had passed then.
+        /// The newest global snapshot that it had passed by then.
         snapshot: u64,
     },
-    /// A global snapshot was ordered; numbers grow.
+    /// The global snapshot with this number was requested. Numbers increase.
     Snapshot(u64),
-    /// The cluster is called so, which the first shard knows.
+    /// The cluster ID, as reported by the first shard.
     Named(ClusterId),
-    /// Answers [`Effect::ReadChunk`]; `None`: that capture is gone.
+    /// The result of [`Effect::ReadChunk`]. `piece` is `None` if the capture was released.
     ChunkRead {
         request: ChunkRequest,
         piece: Option<ChunkData>,
     },
-    /// Answers [`Effect::Stage`].
+    /// The result of [`Effect::Stage`].
     Staged {
         target: Index,
         base: Index,
         reached: Option<Vec<u8>>,
     },
-    /// Answers [`Effect::Install`], with the chain as it is now.
+    /// The result of [`Effect::Install`], with the new chain.
     Installed {
         meta: SnapshotMeta,
         machine: Box<Machine>,
         chain: Vec<FileRef>,
     },
-    /// Answers [`Effect::WriteCheckpoint`]: a part of that state can't be read.
+    /// The result of [`Effect::WriteCheckpoint`] if a part of the captured state is unreadable.
     CheckpointRefused,
-    /// These files have the state as it was after entry `index`; where memory is limited, after each new checkpoint.
+    /// These files hold the state as of entry `index`. Sent after each new checkpoint if memory is limited.
     InFiles {
         files: Arc<dyn PageSource>,
         index: Index,
     },
-    /// The staged image was no image; the text goes to the log of the server.
+    /// The staged snapshot was invalid. `why` is written to the server's log.
     InstallFailed {
         meta: SnapshotMeta,
         why: String,
     },
-    /// Answers [`Effect::Archive`].
+    /// The result of [`Effect::Archive`].
     Archived(archive::ArchiveReport),
-    /// A message with what its sender says of itself. Earlier versions say nothing: [`Input::Message`].
+    /// A message together with its sender's [`Standing`]. Messages from earlier versions arrive as [`Input::Message`].
     Introduced {
         from: ServerId,
         standing: Standing,
@@ -133,28 +134,28 @@ pub enum Effect {
         to: ServerId,
         message: Message,
     },
-    /// To be stored in order and answered by [`Input::Stored`].
+    /// Store this batch, in order, and respond with [`Input::Stored`].
     Store(Batch),
     Answer {
         ticket: Ticket,
         result: Result<Answer, ApiError>,
     },
-    /// These servers may have to be reached, and others not any more. `addresses` has those that the members
-    /// agreed on; the others are known by configuration.
+    /// The set of peers has changed to `keep`. `addresses` lists the addresses in the membership; the others come from
+    /// the configuration.
     Peers {
         keep: BTreeSet<ServerId>,
         addresses: BTreeMap<ServerId, String>,
     },
-    /// For the replica of another shard on this server. It may get lost.
+    /// Deliver an input to another shard's replica on this server. Delivery is best effort.
     ToShard {
         shard: ShardId,
         input: Box<Input>,
     },
-    /// The cluster is called so for certain: servers of others are refused from now on, and the other shards are told.
+    /// The cluster ID is committed. Reject servers of other clusters from now on, and notify the other shards.
     Named(ClusterId),
-    /// All shards of this server are to hear of this global snapshot.
+    /// Announce this global snapshot to all shards on this server.
     Snapshot(u64),
-    /// A global snapshot is to begin, with a higher number than this one.
+    /// Start a global snapshot with a number higher than `after`.
     BeginSnapshot {
         after: u64,
     },
@@ -165,8 +166,8 @@ pub enum Effect {
         plan: Plan,
         wait: bool,
     },
-    /// Entries before `first` are not needed any more, and archived ones up to `oldest` neither. Those up to `covered` are in a
-    /// checkpoint: of use to followers, and to nobody else.
+    /// Entries before `first` and archived entries up to `oldest` are no longer needed. Entries up to `covered` are in
+    /// a checkpoint and are only useful to followers.
     TruncateLog {
         first: Index,
         covered: Index,
@@ -177,21 +178,21 @@ pub enum Effect {
         transfer: u64,
         capture: Box<Capture>,
     },
-    /// Of the captures held for transfers, only these are still needed.
+    /// Release all captures except those of these transfers.
     KeepCaptures(Vec<u64>),
     ReadChunk(ChunkRequest),
     Stage(ImagePiece),
-    /// Lay the staged image over this state, verify it, and make it the state to restart from. `None`: the state is lost, and what
-    /// can be read of the checkpoint takes its place.
+    /// Overlay the staged snapshot on `live`, verify it, and make it the state to restart from. If `live` is `None`,
+    /// the state was lost and the readable part of the checkpoint is used instead.
     Install {
         meta: SnapshotMeta,
         root: Root,
         live: Option<Box<Capture>>,
-        /// That of the folder from then on.
+        /// The data directory's lineage after the install.
         lineage: Lineage,
     },
     Archive(Box<archive::Order>),
-    /// The messages of this server are not taken: it is of another lineage. Said once.
+    /// Messages from `server` are rejected because it has a different lineage. Reported once.
     Refused {
         server: ServerId,
         standing: Standing,

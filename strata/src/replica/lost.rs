@@ -1,31 +1,31 @@
-//! A state of which a part proves to be broken when it is loaded ([`crate::checkpoint::lazy`]).
+//! Recovery from a part of the state that turns out to be corrupt when it is loaded ([`crate::checkpoint::lazy`]).
 //!
-//! Nothing that was said of it leaves. The server stops applying, hands a leadership over, and gets from whoever leads what it can't
-//! read and what changed since its checkpoint; its log and its votes are sound, so it goes on to store and to vote. Where nobody
-//! sends a state, it ends.
+//! No result computed from the corrupt state leaves the server. It stops applying entries, transfers leadership if it
+//! is the leader, and fetches the unreadable range and the changes since its checkpoint from the leader. Its log and
+//! its vote are intact, so it keeps storing entries and voting. If no server sends a snapshot, it exits.
 
 use super::{Effect, Input, Replica, spread};
 use crate::bugs::{Bug, planted};
 use crate::pages::{Broken, Key};
 use crate::raft::{Impossible, Role};
 
-/// After so long without a sign of an image, though there is a leader, nobody has one.
-const PATIENCE_MS: u64 = 60_000;
+/// If there is a leader but no snapshot arrives for this long, no server has an intact state.
+const SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
 
-/// A state that is of no use any more.
+/// The record of a lost state.
 pub struct Lost {
     what: String,
-    /// Since then nothing has come in its place.
+    /// When the current wait for a snapshot began.
     since_ms: u64,
 }
 
 impl Replica {
-    /// What proved to be broken in the state, until another one has come.
+    /// Describes the corruption in the state, until a snapshot has replaced it.
     pub fn broken(&self) -> Option<&str> {
         self.lost.as_ref().map(|lost| lost.what.as_str())
     }
 
-    /// To be called at the end of each step, before its effects are carried out.
+    /// Discards the state if it is corrupt. Must be called at the end of each step, before its effects are executed.
     pub(super) fn drop_broken_state(&mut self) -> Result<(), Impossible> {
         let Some(Broken { what, range }) = self.machine.broken().cloned() else {
             return Ok(());
@@ -33,22 +33,22 @@ impl Replica {
         if planted(Bug::BrokenPartServed) {
             return Ok(());
         }
-        let message = "a part of this server's state proved to be broken";
+        let message = "a part of this server's state is corrupt";
         let no_answer = self.error("no-answer", false, message);
         self.effects.retain_mut(|effect| match effect {
-            // Whether it was done is another one's to say.
+            // The outcome is unknown: only a server with an intact state can determine it.
             Effect::Answer { result, .. } => {
                 *result = Err(no_answer.clone());
                 true
             }
-            // What they say of the state may be wrong, and each is made anew by whoever leads.
+            // These may carry corrupt data. The leader will produce them again.
             Effect::ToShard { .. } | Effect::HoldCapture { .. } | Effect::Archive(_) => false,
             _ => true,
         });
         self.lose_state(what, range)
     }
 
-    /// `range`: all that can't be read.
+    /// Discards the state. `range` is the unreadable key range, if known.
     pub(super) fn lose_state(
         &mut self,
         what: String,
@@ -66,11 +66,11 @@ impl Replica {
         Ok(())
     }
 
-    /// Answers or drops what concerns the state, which is not there; returns all else.
-    pub(super) fn take_without_state(&mut self, input: Input) -> Option<Input> {
+    /// Rejects or drops inputs that need the lost state, and returns all others.
+    pub(super) fn filter_without_state(&mut self, input: Input) -> Option<Input> {
         match input {
             Input::Request { ticket, .. } => {
-                let message = "this server gets its state from another one";
+                let message = "this server is waiting for a snapshot from the leader";
                 self.fail(ticket, "not-ready", true, message);
             }
             Input::Offered { .. } | Input::Snapshot(_) | Input::Checkpoint => {}
@@ -79,10 +79,10 @@ impl Replica {
         None
     }
 
-    pub(super) fn wait_for_image(&mut self) -> Result<(), Impossible> {
-        if self.raft.role() == Role::Leader && !self.spread.under_way {
-            // Nobody may be ready for it yet: then the next tick tries again.
-            self.spread.under_way = self.raft.transfer(spread::TICKET, None).is_ok();
+    pub(super) fn wait_for_snapshot(&mut self) -> Result<(), Impossible> {
+        if self.raft.role() == Role::Leader && !self.spread.in_progress {
+            // If no successor is ready yet, the next tick retries.
+            self.spread.in_progress = self.raft.transfer(spread::TICKET, None).is_ok();
         }
         let (now_ms, comes) = (self.now_ms, self.raft.is_receiving());
         let leads = self.raft.leader().is_some();
@@ -92,13 +92,13 @@ impl Replica {
         if comes || !leads {
             lost.since_ms = now_ms;
         }
-        if now_ms.saturating_sub(lost.since_ms) < PATIENCE_MS {
+        if now_ms.saturating_sub(lost.since_ms) < SNAPSHOT_TIMEOUT_MS {
             return Ok(());
         }
         let what = &lost.what;
         Err(Impossible(format!(
             "{what}; no other server has sent its state within {} s",
-            PATIENCE_MS / 1_000
+            SNAPSHOT_TIMEOUT_MS / 1_000
         )))
     }
 }

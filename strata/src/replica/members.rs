@@ -1,7 +1,7 @@
-//! What operators ask of the members: changes and hand-overs, from arrival to answer.
+//! Admin requests: membership changes and leadership transfers.
 //!
-//! Only the leader takes them; an operator is told whom to ask. Each is answered exactly once: when the last
-//! membership is committed, when it is known that nothing comes of it, or at its deadline.
+//! Only the leader accepts them; other servers respond with the leader's name. Each request gets exactly one response:
+//! when the final membership is committed, when the request is known to have failed, or at its deadline.
 
 use super::{Effect, Replica, Ticket};
 use crate::api::{Answer, MembersStatus};
@@ -9,32 +9,32 @@ use crate::raft::{Change, ChangeOutcome, Impossible, Refused, Role};
 use crate::types::{ClusterId, ServerId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Limit of a request that names none, and of those that name more.
+/// Default and maximum timeout of an admin request.
 pub const MAX_ADMIN_TIMEOUT_MS: u64 = 60_000;
 
-/// What operators may ask.
+/// An admin request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admin {
     Change(Change),
-    /// Hand the leadership over; to the best one if none is named.
+    /// Transfers leadership to the given server, or to the best candidate.
     Transfer(Option<ServerId>),
 }
 
 #[derive(Default)]
 pub struct Members {
-    /// Deadlines of what was asked.
-    asked: BTreeMap<Ticket, u64>,
-    /// Who was named last to the program around the replica, and by which version of the members; 0: nobody yet.
-    told: BTreeSet<ServerId>,
-    told_version: u64,
-    /// A membership was applied: those who left are gone for good.
+    /// Deadlines of the pending requests.
+    deadlines: BTreeMap<Ticket, u64>,
+    /// The peers last reported through `Effect::Peers`, and the membership version at that time (0 if never).
+    reported: BTreeSet<ServerId>,
+    reported_version: u64,
+    /// Set when a membership was applied, which makes removals final.
     pub left: bool,
-    /// The cluster's name, once it is committed.
+    /// The cluster ID, once it is committed.
     pub cluster: Option<ClusterId>,
 }
 
 impl Replica {
-    pub(super) fn take_admin(
+    pub(super) fn receive_admin(
         &mut self,
         ticket: Ticket,
         request: Admin,
@@ -47,7 +47,7 @@ impl Replica {
         match begun {
             Ok(()) => {
                 let deadline_ms = self.now_ms + timeout_ms.min(MAX_ADMIN_TIMEOUT_MS);
-                self.members.asked.insert(ticket, deadline_ms);
+                self.members.deadlines.insert(ticket, deadline_ms);
             }
             Err(refused) => {
                 let code = match refused {
@@ -69,9 +69,11 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn answer_admin(&mut self, ticket: Ticket, outcome: ChangeOutcome) {
-        if self.was_own_hand_over(ticket) || self.members.asked.remove(&ticket).is_none() {
-            // Nobody asked, or the answer was given at its deadline.
+    pub(super) fn respond_to_admin(&mut self, ticket: Ticket, outcome: ChangeOutcome) {
+        if self.finish_automatic_transfer(ticket)
+            || self.members.deadlines.remove(&ticket).is_none()
+        {
+            // The replica started the transfer itself, or the request has already timed out.
             return;
         }
         let mut fail = |code, definite, message: &str| self.fail(ticket, code, definite, message);
@@ -85,12 +87,12 @@ impl Replica {
             }
             ChangeOutcome::LeadershipLost => {
                 let why =
-                    "this server leads no more; a later leader finishes the change or drops it";
+                    "this server lost leadership; a later leader will complete or drop the change";
                 fail("lost-leadership", false, why);
             }
             ChangeOutcome::NotCaughtUp { id, lag } => {
                 let why = format!(
-                    "{id} still lacks {lag} entries and stays a learner; ask again, or remove it"
+                    "{id} is still {lag} entries behind and remains a learner; retry, or remove it"
                 );
                 fail("not-caught-up", true, &why);
             }
@@ -109,20 +111,20 @@ impl Replica {
         let now_ms = self.now_ms;
         let late: Vec<_> = self
             .members
-            .asked
+            .deadlines
             .extract_if(.., |_, deadline_ms| *deadline_ms <= now_ms)
             .collect();
         for (ticket, _) in late {
-            let message = "not finished in time; it goes on, see the members in the status";
+            let message = "timed out, but the operation continues; check `members` in the status";
             self.fail(ticket, "timeout", false, message);
         }
     }
 
-    /// Names those whom this server may have to reach, whenever they change.
-    pub(super) fn name_peers(&mut self) {
+    /// Reports the set of peers whenever it changes.
+    pub(super) fn report_peers(&mut self) {
         let version = self.raft.members_version();
-        let told = std::mem::replace(&mut self.members.told_version, version) == version;
-        if told && !self.members.left {
+        let reported = std::mem::replace(&mut self.members.reported_version, version) == version;
+        if reported && !self.members.left {
             return;
         }
         self.members.left = false;
@@ -133,8 +135,8 @@ impl Replica {
             self.effects.push(Effect::Named(name));
         }
         let keep = self.raft.recipients();
-        if !told || self.members.told != keep {
-            self.members.told = keep.clone();
+        if !reported || self.members.reported != keep {
+            self.members.reported = keep.clone();
             let addresses = self.raft.members().addresses.clone();
             self.effects.push(Effect::Peers { keep, addresses });
         }
@@ -150,7 +152,7 @@ impl Replica {
         }
     }
 
-    /// The role as the status names it.
+    /// Returns the name of the role as it appears in the status.
     pub(super) fn role(&self) -> &'static str {
         let id = self.raft.id();
         match self.raft.role() {

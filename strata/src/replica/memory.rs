@@ -1,34 +1,36 @@
-//! What of the state is in memory: parts that are still being loaded, and a limit for all of it.
+//! Memory management for the state: adopts lazily loaded parts and enforces the memory limit.
 
 use super::Replica;
 use crate::pages::PageSource;
 use crate::types::Index;
 use std::sync::Arc;
 
-/// Parts whose changes are taken in with one step, once they are loaded.
-const TAKEN_IN: usize = 64;
-/// Subtrees that are looked at with one step, for pages that can go.
-const LOOKED_AT: usize = 16;
+/// Maximum number of loaded parts whose deferred changes are applied in one step.
+const MAX_PARTS_PER_STEP: usize = 64;
+/// Maximum number of subtrees examined for eviction in one step.
+const MAX_EVICTION_SCANS_PER_STEP: usize = 16;
 
 impl Replica {
-    /// To be called with each step.
-    pub(super) fn look_after_memory(&mut self) {
-        self.machine.take_in(TAKEN_IN);
+    /// Applies deferred changes and evicts pages. Must be called on every step.
+    pub(super) fn manage_memory(&mut self) {
+        self.machine.take_in(MAX_PARTS_PER_STEP);
         if let Some(memory) = self.config.memory
-            && !self.images.holds_captures()
+            && !self.checkpointing.holds_captures()
         {
-            self.machine.keep_within(memory, LOOKED_AT);
+            self.machine
+                .keep_within(memory, MAX_EVICTION_SCANS_PER_STEP);
         }
     }
 
-    pub(super) fn state_is_in(&mut self, files: Arc<dyn PageSource>, index: Index) {
-        // An image that these are of may still be on its way here.
+    pub(super) fn set_backing_files(&mut self, files: Arc<dyn PageSource>, index: Index) {
+        // The files may belong to a snapshot that has not replaced the state yet.
         if index <= self.machine.applied() {
             self.machine.is_in(files, index);
         }
     }
 
-    /// What changed since the last checkpoint can't go, and neither can the pages beside it: whether that is too much.
+    /// Returns whether a checkpoint is needed to free memory. Changed pages and their neighbours cannot be evicted
+    /// before one.
     pub(super) fn memory_wants_checkpoint(&self) -> bool {
         let changed = self.machine.counters().changed_bytes;
         self.config.memory.is_some_and(|memory| {

@@ -1,12 +1,12 @@
-//! The decisions of one server: consensus, the machine, clients' requests, checkpoints and images.
+//! The logic of one server: consensus, the state machine, client requests, checkpoints and snapshots.
 //!
-//! Pure: [`Replica::step`] takes one [`Input`] and returns the [`Effect`]s to be carried out. The program
-//! ([`crate::server`]) carries them out on threads and sockets, the simulator (the crate `simulation`) on a simulated
-//! disk, network and clock; both run this code.
+//! It does no I/O: [`Replica::step`] takes one [`Input`] and returns the [`Effect`]s to execute. The server
+//! ([`crate::server`]) executes them with threads and sockets, and the `simulation` crate with a simulated disk,
+//! network and clock.
 //!
-//! Any server takes any request. A write is forwarded to the leader as a command that names its origin, and the
-//! origin answers when it applies that command itself; a read asks the leader for an index and is answered
-//! from the own state once that index is applied.
+//! Any server accepts any request. A write is forwarded to the leader as a command that names its origin, and the
+//! origin responds when it applies that command itself. A read obtains an index from the leader and is served from the
+//! local state once that index is applied.
 
 mod applying;
 mod archiving;
@@ -39,10 +39,10 @@ use crate::machine::{Command, Machine};
 use crate::raft::{self, Impossible, Raft, Role};
 use crate::types::{ClusterId, Index};
 
-#[deprecated(note = "it is called ArchiveTrigger")]
+#[deprecated(note = "renamed to ArchiveTrigger")]
 pub type Archive = ArchiveTrigger;
 
-/// One server.
+/// One server's replica of a shard.
 pub struct Replica {
     config: Config,
     raft: Raft,
@@ -50,14 +50,14 @@ pub struct Replica {
     boot: u64,
     now_ms: u64,
     requests: requests::Requests,
-    images: checkpoints::Images,
+    checkpointing: checkpoints::CheckpointState,
     members: members::Members,
     archiving: archiving::Archiving,
     join: status::Join,
-    heard: standing::Heard,
+    peer_info: standing::PeerInfo,
     spread: spread::Spread,
     channels: channels::Channels,
-    /// `None`: the state is sound.
+    /// `None` while the state is intact.
     lost: Option<lost::Lost>,
     replayed: u64,
     effects: Vec<Effect>,
@@ -65,7 +65,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// A server that comes back with what it had. What was known to be committed is applied before this returns.
+    /// Creates a replica from recovered state. Entries known to be committed are applied before this returns.
     pub fn new(
         config: Config,
         restored: raft::RecoveredLog,
@@ -75,21 +75,21 @@ impl Replica {
     ) -> Result<Self, Impossible> {
         if machine.applied() != restored.snapshot.index {
             return Err(Impossible(format!(
-                "the machine has applied {}, its checkpoint says {}",
+                "the state machine has applied index {}, but its checkpoint is at index {}",
                 machine.applied(),
                 restored.snapshot.index
             )));
         }
         let checkpoint = restored.snapshot.index;
         let mut replica = Self::with(config, restored, machine, chain, boot)?;
-        replica.pump()?;
+        replica.process_ready()?;
         replica.replayed = replica.machine.applied() - checkpoint;
-        replica.cut_log_left_by_crash();
+        replica.compact_log_after_restart();
         replica.drop_broken_state()?;
         Ok(replica)
     }
 
-    /// A server that comes back with its log and its votes, and with a checkpoint that is broken.
+    /// Creates a replica whose log and vote were recovered but whose checkpoint is corrupt.
     pub fn without_state(
         config: Config,
         restored: raft::RecoveredLog,
@@ -115,11 +115,11 @@ impl Replica {
             boot,
             now_ms: 0,
             requests: requests::Requests::default(),
-            images: checkpoints::Images::new(chain),
+            checkpointing: checkpoints::CheckpointState::new(chain),
             members: members::Members::default(),
             archiving: archiving::Archiving::default(),
             join: status::Join::default(),
-            heard: standing::Heard::default(),
+            peer_info: standing::PeerInfo::default(),
             spread: spread::Spread::default(),
             channels: channels::Channels::default(),
             lost: None,
@@ -131,26 +131,26 @@ impl Replica {
         })
     }
 
-    /// Takes what happened; returns what is to be done, in order.
+    /// Processes one input and returns the effects to execute, in order.
     pub fn step(&mut self, input: Input) -> Result<Vec<Effect>, Impossible> {
         let input = match self.lost {
-            Some(_) => self.take_without_state(input),
+            Some(_) => self.filter_without_state(input),
             None => Some(input),
         };
         if let Some(input) = input {
             self.take(input)?;
         }
-        self.pump()?;
-        if self.ask_again()? {
-            self.pump()?;
+        self.process_ready()?;
+        if self.retry_requests()? {
+            self.process_ready()?;
         }
         if self.lost.is_none() {
             self.offer_messages();
-            self.tell_snapshot();
+            self.announce_snapshot();
         }
-        self.look_after_memory();
-        self.begin_install_if_whole();
-        self.let_captures_go();
+        self.manage_memory();
+        self.begin_install_if_complete();
+        self.release_captures();
         if self.lost.is_none() {
             self.archive();
         }
@@ -166,25 +166,25 @@ impl Replica {
                 self.expire_requests();
                 self.expire_admin();
                 if self.lost.is_some() {
-                    self.wait_for_image()?;
+                    self.wait_for_snapshot()?;
                 } else {
-                    self.hand_to_its_server();
+                    self.transfer_to_preferred_leader();
                     self.forget_taken()?;
                     self.pass_snapshot()?;
                 }
             }
-            Input::Message { from, message } => self.take_message(from, message)?,
+            Input::Message { from, message } => self.receive_message(from, message)?,
             Input::Introduced {
                 from,
                 standing,
                 message,
-            } => self.take_introduced(from, standing, message)?,
-            Input::Request { ticket, request } => self.take_request(ticket, request)?,
+            } => self.receive_with_standing(from, standing, message)?,
+            Input::Request { ticket, request } => self.receive_request(ticket, request)?,
             Input::Admin {
                 ticket,
                 request,
                 timeout_ms,
-            } => self.take_admin(ticket, request, timeout_ms)?,
+            } => self.receive_admin(ticket, request, timeout_ms)?,
             Input::Abandoned { tickets } => self.requests.forget(&tickets),
             Input::Ended { server } => self.raft.suspect(server)?,
             Input::Returned { server } => self.raft.returned(server)?,
@@ -196,13 +196,13 @@ impl Replica {
                 oldest,
                 millis,
             } => {
-                self.images.oldest = oldest;
+                self.checkpointing.oldest = oldest;
                 self.checkpoint_written(meta, file, chain, millis)
             }
-            // Another one is written when the state is whole again.
-            Input::CheckpointRefused => self.images.writing = false,
-            Input::InFiles { files, index } => self.state_is_in(files, index),
-            Input::Checkpoint => self.images.wanted = true,
+            // Another checkpoint is written once the state has been repaired.
+            Input::CheckpointRefused => self.checkpointing.writing = false,
+            Input::InFiles { files, index } => self.set_backing_files(files, index),
+            Input::Checkpoint => self.checkpointing.wanted = true,
             Input::ReleaseLog { worth } => self.release_log(worth),
             Input::Offered {
                 from,
@@ -227,34 +227,34 @@ impl Replica {
                 meta,
                 machine,
                 chain,
-            } => self.image_installed(meta, *machine, chain)?,
-            Input::InstallFailed { .. } => self.image_refused(),
+            } => self.snapshot_installed(meta, *machine, chain)?,
+            Input::InstallFailed { .. } => self.snapshot_rejected(),
             Input::Archived(report) => self.archived(report),
         }
         Ok(())
     }
 
-    /// Captures the state for a checkpoint if one is due. To be called after each step; apart from it, so that the
-    /// caller can tell how long it took.
+    /// Captures the state for a checkpoint if one is due. Must be called after each step. It is separate from `step` so
+    /// that the caller can time it.
     pub fn checkpoint_if_due(&mut self) -> Vec<Effect> {
         self.begin_checkpoint_if_due();
         std::mem::take(&mut self.effects)
     }
 
-    /// How long the last capture stopped this server, as the caller measured; for the status.
+    /// Records for the status how long the last capture paused this server, as measured by the caller.
     pub fn paused(&mut self, micros: f64) {
-        let checkpoint = &mut self.images.checkpoint;
+        let checkpoint = &mut self.checkpointing.checkpoint;
         checkpoint.last_pause_us = micros;
         checkpoint.longest_pause_us = checkpoint.longest_pause_us.max(micros);
     }
 
-    /// Whether so much waits to be checkpointed that writing it should not take its time: half of what may wait.
+    /// Returns whether the backlog exceeds half its limit, in which case checkpoint writes should not be throttled.
     pub fn checkpoints_fall_behind(&self) -> bool {
-        self.images.backlog > self.config.backlog_bytes / 2
+        self.checkpointing.backlog > self.config.backlog_bytes / 2
     }
 
-    /// Carries over what consensus decided.
-    fn pump(&mut self) -> Result<(), Impossible> {
+    /// Processes Raft's pending output.
+    fn process_ready(&mut self) -> Result<(), Impossible> {
         let ready = self.raft.ready();
         if let Some(batch) = ready.store {
             self.effects.push(Effect::Store(batch));
@@ -269,17 +269,17 @@ impl Replica {
         for (id, index) in ready.reads {
             self.admit_read(id, index);
         }
-        self.answer_reads();
-        self.images.asked.extend(ready.offers);
+        self.serve_ready_reads();
+        self.checkpointing.waiting_followers.extend(ready.offers);
         self.capture_for_followers();
         for (ticket, outcome) in ready.outcomes {
-            self.answer_admin(ticket, outcome);
+            self.respond_to_admin(ticket, outcome);
         }
-        self.name_peers();
+        self.report_peers();
         self.effects
             .extend(ready.chunks.into_iter().map(Effect::ReadChunk));
         for piece in ready.stage {
-            self.images.received(&piece);
+            self.checkpointing.received(&piece);
             self.effects.push(Effect::Stage(piece));
         }
         let caught_up = self.raft.role() == Role::Leader
@@ -292,7 +292,7 @@ impl Replica {
         &self.raft
     }
 
-    /// The cluster's name, once it is committed.
+    /// Returns the cluster ID, once it is committed.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.members.cluster
     }

@@ -1,8 +1,8 @@
-//! Clients' requests, from arrival to answer. Each is answered exactly once, by its deadline at the latest.
+//! Client requests. Each gets exactly one response, at the latest at its deadline.
 //!
-//! What was asked of a leader is asked again when another one leads, and after [`ASK_AGAIN_MS`] without an answer:
-//! messages get lost and leaders die. Between two leaders that follow each other at once, requests wait. A write that is proposed twice takes effect once, because the machine
-//! admits each origin's sequence once.
+//! Messages get lost and leaders crash, so a request is retried when the leader changes and after [`RETRY_MS`] without
+//! a response. During a short failover, requests wait for the new leader. A write that is proposed twice takes effect
+//! once, because the state machine deduplicates by origin and sequence number.
 
 use super::{Ack, Effect, Reads, Replica, Ticket};
 use crate::api::limits::MAX_ANSWER;
@@ -13,33 +13,33 @@ use crate::types::{Index, ServerId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Limit of a request that names none, and of those that name more.
+/// Default and maximum timeout of a request.
 pub const MAX_TIMEOUT_MS: u64 = 5_000;
 
-/// Without an answer for so long, a request is asked again.
-const ASK_AGAIN_MS: u64 = 1_000;
+/// A request is retried after this long without a response.
+const RETRY_MS: u64 = 1_000;
 
-/// Why a transfer is refused.
+/// The error message for a transfer with insufficient funds.
 pub const HOLDS_LESS: &str = "`from` holds less than `amount`";
 
-/// Requests under way, by what they wait for.
+/// Pending requests, by sequence number or read ID.
 type Waiting = BTreeMap<u64, Pending>;
 
 #[derive(Default)]
 pub struct Requests {
-    /// Whom the requests under way were asked of.
-    asked: Option<(Term, ServerId)>,
-    /// Some of them wait for a leader, who may be the same as before.
+    /// The term and leader to which the pending requests were sent.
+    sent_to: Option<(Term, ServerId)>,
+    /// Whether some requests are unsent and waiting for a leader, which may be the same as before.
     waits: bool,
-    /// When it was last looked for requests that took too long.
-    looked_ms: u64,
-    /// Of the last write and the last read. Writes count for themselves, without gaps where possible: the machine
-    /// remembers what is missing in an origin's sequence.
+    /// When the pending requests were last checked for retries.
+    checked_ms: u64,
+    /// Sequence numbers of the last write and the last read. Writes have their own sequence, with as few gaps as
+    /// possible, because the state machine has to remember the gaps.
     last_write: u64,
     last_read: u64,
     /// Writes by the sequence of their command.
     writes: Waiting,
-    /// Reads by id, until the leader names an index.
+    /// Reads by ID, until the leader returns an index.
     reads: Waiting,
     /// Reads that wait for this index to be applied.
     admitted: BTreeMap<Index, Vec<Pending>>,
@@ -48,14 +48,14 @@ pub struct Requests {
 pub struct Pending {
     ticket: Ticket,
     deadline_ms: u64,
-    asked_ms: u64,
-    /// Whether any leader was asked: if not, it was certainly not done.
+    sent_ms: u64,
+    /// Whether the request was sent to any leader. If not, it definitely had no effect.
     sent: bool,
-    what: Asked,
+    what: RequestKind,
 }
 
-enum Asked {
-    /// What only reads.
+enum RequestKind {
+    /// A read-only operation.
     Read(KvOp),
     /// The encoded command.
     Write(Arc<[u8]>),
@@ -67,12 +67,12 @@ impl Requests {
         self.writes.len() + self.reads.len() + self.admitted.values().map(Vec::len).sum::<usize>()
     }
 
-    /// Whether a client here waits for a write.
+    /// Returns whether a local client is waiting for a write.
     pub fn awaits_writes(&self) -> bool {
         !self.writes.is_empty()
     }
 
-    /// These are answered to nobody, and not asked again.
+    /// Drops these requests without responding to them or retrying them.
     pub fn forget(&mut self, tickets: &BTreeSet<Ticket>) {
         let wanted = |pending: &Pending| !tickets.contains(&pending.ticket);
         self.writes.retain(|_, pending| wanted(pending));
@@ -85,7 +85,7 @@ impl Requests {
 }
 
 impl Replica {
-    pub(super) fn take_request(
+    pub(super) fn receive_request(
         &mut self,
         ticket: Ticket,
         request: Request,
@@ -94,18 +94,18 @@ impl Replica {
             .timeout_ms
             .unwrap_or(MAX_TIMEOUT_MS)
             .min(MAX_TIMEOUT_MS);
-        let (asked_ms, deadline_ms) = (self.now_ms, self.now_ms + timeout_ms);
+        let (sent_ms, deadline_ms) = (self.now_ms, self.now_ms + timeout_ms);
         let pending = |sent, what| Pending {
             ticket,
             deadline_ms,
-            asked_ms,
+            sent_ms,
             sent,
             what,
         };
         match request.op {
             op if op.is_read_only() => {
                 if request.stale || self.config.reads == Reads::Local {
-                    self.answer_read(ticket, &op);
+                    self.serve_read(ticket, &op);
                     return Ok(());
                 }
                 self.requests.last_read += 1;
@@ -113,7 +113,7 @@ impl Replica {
                 let sent = self.raft.read(id);
                 if sent || self.expects_leader() {
                     self.requests.waits |= !sent;
-                    let pending = pending(sent, Asked::Read(op));
+                    let pending = pending(sent, RequestKind::Read(op));
                     self.requests.reads.insert(id, pending);
                 } else {
                     self.refuse(ticket);
@@ -139,8 +139,8 @@ impl Replica {
                 let proposed = self.raft.propose(data.clone())?;
                 match proposed {
                     Proposed::NoLeader if !self.expects_leader() => self.refuse(ticket),
-                    Proposed::Transferring if !self.spread.under_way => {
-                        let message = "the leadership is being handed over";
+                    Proposed::Transferring if !self.spread.in_progress => {
+                        let message = "a leadership transfer is in progress";
                         self.fail(ticket, "transferring", true, message);
                     }
                     Proposed::Appended(index) if self.config.ack == Ack::Leader => {
@@ -152,7 +152,7 @@ impl Replica {
                         let sent = is_sent(proposed);
                         self.requests.last_write = sequence;
                         self.requests.waits |= !sent;
-                        let pending = pending(sent, Asked::Write(data));
+                        let pending = pending(sent, RequestKind::Write(data));
                         self.requests.writes.insert(sequence, pending);
                     }
                 }
@@ -161,18 +161,18 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether requests may wait for a leader, as there will be one soon.
+    /// Returns whether a leader is expected soon, so that requests may wait for it.
     fn expects_leader(&self) -> bool {
-        self.spread.under_way || self.raft.expects_leader()
+        self.spread.in_progress || self.raft.expects_leader()
     }
 
-    /// Ids must differ from those of earlier boots, whose answers may still be under way.
+    /// Returns a read ID that differs from those of earlier boots, whose responses may still be in flight.
     fn read_id(&self, sequence: u64) -> u64 {
         self.boot.wrapping_mul(1 << 24).wrapping_add(sequence)
     }
 
-    /// A command was applied here: if it came from a client of this server, the client learns it.
-    pub(super) fn answer_write(&mut self, command: &Command, applied: &Applied) {
+    /// Responds to the client if the applied command originated on this server.
+    pub(super) fn respond_to_write(&mut self, command: &Command, applied: &Applied) {
         if let Some(origin) = &command.origin
             && (origin.server, origin.boot) == (self.raft.id(), self.boot)
             && let Some(pending) = self.requests.writes.remove(&origin.sequence)
@@ -181,11 +181,11 @@ impl Replica {
         }
     }
 
-    /// The state was replaced by one that may hold writes of this server's clients. It will not apply them again, so they
-    /// are answered from what it remembers.
-    pub(super) fn answer_writes_of_image(&mut self) -> Result<(), Impossible> {
+    /// Responds to pending writes that an installed snapshot already contains. They will not be applied again, so the
+    /// responses come from the results recorded in the state.
+    pub(super) fn respond_to_writes_in_snapshot(&mut self) -> Result<(), Impossible> {
         for (sequence, pending) in std::mem::take(&mut self.requests.writes) {
-            let Asked::Write(data) = &pending.what else {
+            let RequestKind::Write(data) = &pending.what else {
                 unreachable!("reads wait elsewhere");
             };
             let command = Command::decode(data)
@@ -198,7 +198,7 @@ impl Replica {
                 Applied::Duplicate if command.session.is_none() => Err(self.error(
                     "no-answer",
                     false,
-                    "this server was behind and got a newer state, which does not tell what became of the write",
+                    "this server was behind and installed a snapshot, which does not record the result of the write",
                 )),
                 applied => result(&command.op, applied),
             };
@@ -217,21 +217,21 @@ impl Replica {
         }
     }
 
-    pub(super) fn answer_reads(&mut self) {
+    pub(super) fn serve_ready_reads(&mut self) {
         while let Some(entry) = self.requests.admitted.first_entry() {
             if *entry.key() > self.machine.applied() {
                 return;
             }
             for pending in entry.remove() {
-                if let Asked::Read(op) = &pending.what {
-                    self.answer_read(pending.ticket, op);
+                if let RequestKind::Read(op) = &pending.what {
+                    self.serve_read(pending.ticket, op);
                 }
             }
         }
     }
 
-    /// Answers from the state as it is.
-    fn answer_read(&mut self, ticket: Ticket, op: &KvOp) {
+    /// Serves a read from the current state.
+    fn serve_read(&mut self, ticket: Ticket, op: &KvOp) {
         let index = self.machine.applied();
         let answer = match op {
             KvOp::Get { key } => Ok(Answer {
@@ -248,7 +248,7 @@ impl Replica {
                     ..Answer::default()
                 })
             }
-            // A transaction that only reads.
+            // A read-only transaction.
             op => result(op, self.machine.foresee(index, op)),
         };
         self.answer(ticket, answer);
@@ -256,7 +256,7 @@ impl Replica {
 
     pub(super) fn expire_requests(&mut self) {
         let now_ms = self.now_ms;
-        // No leader came as soon as was expected.
+        // No leader appeared within the expected time.
         let alone = self.raft.leader().is_none() && !self.expects_leader();
         let is_late =
             |pending: &mut Pending| pending.deadline_ms <= now_ms || (alone && !pending.sent);
@@ -272,30 +272,32 @@ impl Replica {
         requests.admitted.retain(|_, waiting| !waiting.is_empty());
         for pending in late {
             let (definite, message) = match pending.what {
-                Asked::Write(_) if !pending.sent => {
+                RequestKind::Write(_) if !pending.sent => {
                     self.refuse(pending.ticket);
                     continue;
                 }
-                Asked::Write(_) => (false, "not committed in time; it may yet be"),
-                Asked::Read(_) => (true, "no leader confirmed the read in time"),
+                RequestKind::Write(_) => {
+                    (false, "not committed in time; it may still be committed")
+                }
+                RequestKind::Read(_) => (true, "no leader confirmed the read in time"),
             };
             self.fail(pending.ticket, "timeout", definite, message);
         }
     }
 
-    /// Asks again what a leader that is gone, or a lost message, may have left unanswered.
-    pub(super) fn ask_again(&mut self) -> Result<bool, Impossible> {
+    /// Retries requests that may have been lost in transit or in a leader change. Returns whether there were any.
+    pub(super) fn retry_requests(&mut self) -> Result<bool, Impossible> {
         let Some(leader) = self.raft.leader() else {
             return Ok(false);
         };
-        let whom = Some((self.raft.term(), leader));
-        let changed = self.requests.asked != whom;
+        let target = Some((self.raft.term(), leader));
+        let changed = self.requests.sent_to != target;
         let waits = std::mem::take(&mut self.requests.waits);
-        if !changed && !waits && self.now_ms < self.requests.looked_ms + ASK_AGAIN_MS / 10 {
+        if !changed && !waits && self.now_ms < self.requests.checked_ms + RETRY_MS / 10 {
             return Ok(false);
         }
-        self.requests.looked_ms = self.now_ms;
-        self.requests.asked = whom;
+        self.requests.checked_ms = self.now_ms;
+        self.requests.sent_to = target;
         let now_ms = self.now_ms;
         let waiting = self
             .requests
@@ -304,12 +306,12 @@ impl Replica {
             .chain(self.requests.reads.iter_mut());
         let mut again = false;
         for (&id, pending) in waiting {
-            if changed || !pending.sent || now_ms.saturating_sub(pending.asked_ms) >= ASK_AGAIN_MS {
-                pending.asked_ms = now_ms;
-                // Whether it reaches the leader shows in the answer, or in the next turn here.
+            if changed || !pending.sent || now_ms.saturating_sub(pending.sent_ms) >= RETRY_MS {
+                pending.sent_ms = now_ms;
+                // If this attempt is lost too, a later call retries it.
                 pending.sent |= match &pending.what {
-                    Asked::Read(_) => self.raft.read(id),
-                    Asked::Write(data) => is_sent(self.raft.propose(data.clone())?),
+                    RequestKind::Read(_) => self.raft.read(id),
+                    RequestKind::Write(data) => is_sent(self.raft.propose(data.clone())?),
                 };
                 self.requests.waits |= !pending.sent;
                 again = true;
@@ -319,7 +321,7 @@ impl Replica {
     }
 
     fn refuse(&mut self, ticket: Ticket) {
-        self.fail(ticket, "no-leader", true, "no server is known to lead");
+        self.fail(ticket, "no-leader", true, "no leader is known");
     }
 
     pub(super) fn error(&self, code: &str, definite: bool, message: &str) -> ApiError {
@@ -391,8 +393,8 @@ fn result(op: &KvOp, applied: Applied) -> Result<Answer, ApiError> {
             refused(code, true, message)
         }
         Applied::Duplicate => {
-            let message = "the session has gone on to a later request, or is not remembered any more; this request was \
-                           not applied now, and may have been before";
+            let message = "the session has moved on to a later request, or has expired; this request was \
+                           not applied now, but may have been applied earlier";
             refused("superseded", false, message.into())
         }
     }

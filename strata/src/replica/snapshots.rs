@@ -1,77 +1,79 @@
-//! The global snapshots that a shard has passed, and which of them the archive has.
+//! Tracks the global snapshots that a shard has passed, and which of them are archived.
 
 use crate::machine::Cut;
 use crate::types::Index;
 use std::collections::VecDeque;
 
-/// So many are remembered until they are archived.
-const MOST: usize = 1_024;
-/// After one was asked for.
-const PAUSE_MS: u64 = 5_000;
+/// Maximum number of global snapshots to remember.
+const MAX_TRACKED: usize = 1_024;
+/// Minimum interval between requests for a global snapshot.
+const REQUEST_INTERVAL_MS: u64 = 5_000;
 
 #[derive(Default)]
 pub struct Snapshots {
-    /// Each with when this server passed it; the newest last.
+    /// Each snapshot's cut and the time at which this server passed it, newest last.
     passed: VecDeque<(Cut, u64)>,
-    /// The newest one of which the archive has all that is this shard's.
+    /// The newest snapshot for which the archive has all of this shard's data.
     archived: Option<(Cut, u64)>,
-    /// When one may be asked for again.
-    ask_ms: u64,
+    /// The earliest time of the next request.
+    next_request_ms: u64,
 }
 
 impl Snapshots {
-    /// The newest one that was passed until now.
+    /// Records the newest snapshot that the shard has passed.
     pub fn note(&mut self, cut: Cut, now_ms: u64) {
         let newest = self.passed.back().map_or(0, |(cut, _)| cut.snapshot);
         if cut.snapshot > newest {
             self.passed.push_back((cut, now_ms));
-            if self.passed.len() > MOST {
+            if self.passed.len() > MAX_TRACKED {
                 self.passed.pop_front();
             }
         }
     }
 
-    /// Whether the newest one is not in the archive yet, which lacks the log from `next` on: that is what a loss of all servers goes
-    /// back to.
+    /// Returns whether the newest snapshot is not archived yet, given that `next` is the first unarchived entry. It is
+    /// the state to restore if all servers are lost.
     pub fn waits(&self, next: Index) -> bool {
         let newest = self.passed.back();
         newest.is_some_and(|(cut, _)| next <= cut.index + 1)
     }
 
-    /// Whether another one has to begin, for want of one to go back to: what the archive has of this shard, from `whole_from` on, began
-    /// after the newest one, or another leader has archived that one.
-    pub fn asks(&mut self, next: Index, whole_from: Index, now_ms: u64) -> bool {
+    /// Returns whether to request a new snapshot because none is known to be restorable. That happens if this shard's
+    /// gapless archive (from `whole_from`) starts after the newest snapshot, or if another leader archived that
+    /// snapshot.
+    pub fn should_request(&mut self, next: Index, whole_from: Index, now_ms: u64) -> bool {
         let newest = self.passed.back().map(|(cut, _)| *cut);
         let known = self.archived.map(|(cut, _)| cut);
         let lacks = whole_from > 0 && !self.waits(next) && (known.is_none() || known != newest);
-        let asks = lacks && now_ms >= self.ask_ms;
-        if asks {
-            self.ask_ms = now_ms + PAUSE_MS;
+        let should_request = lacks && now_ms >= self.next_request_ms;
+        if should_request {
+            self.next_request_ms = now_ms + REQUEST_INTERVAL_MS;
         }
-        asks
+        should_request
     }
 
-    /// Which one cuts the log before this entry.
+    /// Returns the snapshot whose cut is immediately before `entry`.
     pub fn before(&self, entry: Index) -> Option<(Cut, u64)> {
         let mut passed = self.passed.iter().rev();
         passed.find(|(cut, _)| cut.index + 1 == entry).copied()
     }
 
-    /// Up to where a piece of the log can go that begins at this entry.
-    pub fn end_of_piece(&self, first: Index) -> Index {
+    /// Returns the last index that a log chunk starting at `first` may contain.
+    pub fn end_of_chunk(&self, first: Index) -> Index {
         let mut passed = self.passed.iter();
         passed
             .find(|(cut, _)| cut.index >= first)
             .map_or(Index::MAX, |(cut, _)| cut.index)
     }
 
-    /// The archive has the piece that begins at `first`, and all before it since `whole_from`.
+    /// Records that the archive has the chunk starting at `first`, and everything between `whole_from` and that chunk.
     pub fn archived(&mut self, first: Index, whole_from: Index) {
         let whole = |(cut, _): &(Cut, u64)| (1..=cut.index).contains(&whole_from);
         self.archived = self.before(first).filter(whole).or(self.archived);
     }
 
-    /// The newest one that can be restored of this shard, and when this server passed it; snapshot 0: none is known.
+    /// Returns this shard's newest restorable snapshot and when this server passed it. The snapshot number is 0 if none
+    /// is known.
     pub fn newest_archived(&self) -> (Cut, u64) {
         self.archived.unwrap_or_default()
     }
@@ -82,27 +84,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_is_asked_for_where_the_archive_can_go_back_to_none() {
+    fn a_snapshot_is_requested_when_the_archive_can_restore_none() {
         let cut = |snapshot, index| Cut { index, snapshot };
         let mut snapshots = Snapshots::default();
-        assert!(!snapshots.asks(1, 0, 0), "the archive has nothing yet");
-        assert!(snapshots.asks(6, 5, 10), "there was none");
-        assert!(!snapshots.asks(6, 5, 10 + PAUSE_MS - 1), "not at once");
+        assert!(
+            !snapshots.should_request(1, 0, 0),
+            "the archive has nothing yet"
+        );
+        assert!(snapshots.should_request(6, 5, 10), "there was none");
+        assert!(
+            !snapshots.should_request(6, 5, 10 + REQUEST_INTERVAL_MS - 1),
+            "not at once"
+        );
 
-        // The archive has the shard from entry 8 on only, so this one is of no use.
+        // The archive has the shard only from entry 8, so this snapshot cannot be restored.
         snapshots.note(cut(1, 6), 20);
         snapshots.archived(7, 8);
         assert_eq!(snapshots.newest_archived().0, Cut::default());
-        assert!(snapshots.asks(9, 8, 10 + PAUSE_MS));
+        assert!(snapshots.should_request(9, 8, 10 + REQUEST_INTERVAL_MS));
 
         snapshots.note(cut(2, 10), 30);
-        assert!(!snapshots.asks(11, 8, 1 << 20), "it is to be archived next");
+        assert!(
+            !snapshots.should_request(11, 8, 1 << 20),
+            "it is to be archived next"
+        );
         snapshots.archived(11, 8);
         assert_eq!(snapshots.newest_archived(), (cut(2, 10), 30));
-        assert!(!snapshots.asks(12, 8, 1 << 20), "nothing is missing");
+        assert!(
+            !snapshots.should_request(12, 8, 1 << 20),
+            "nothing is missing"
+        );
 
-        // Another leader has archived the newest one.
+        // Another leader has archived the newest snapshot.
         snapshots.note(cut(3, 20), 40);
-        assert!(snapshots.asks(22, 8, 1 << 20));
+        assert!(snapshots.should_request(22, 8, 1 << 20));
     }
 }

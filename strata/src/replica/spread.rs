@@ -1,34 +1,35 @@
-//! Where there are several shards, each has a server that should lead it, so that the work is spread.
+//! Leader balancing. With several shards, each has a preferred leader so that the load is spread across servers.
 //!
-//! Whoever leads it instead hands it over when that server has kept up for a while. Writes wait meanwhile.
+//! Any other leader transfers leadership once the preferred server has been caught up for a while. Writes wait during
+//! the transfer.
 
 use super::{Replica, Ticket};
 
-/// Between two looks, and how many must find the server ready.
-const LOOK_MS: u64 = 500;
-const LOOKS: u32 = 3;
+/// Interval between checks. `REQUIRED_CHECKS` consecutive checks must find the preferred server ready.
+const CHECK_INTERVAL_MS: u64 = 500;
+const REQUIRED_CHECKS: u32 = 3;
 
-/// Of hand-overs that nobody asked for.
+/// The ticket of leadership transfers that the replica starts by itself.
 pub(super) const TICKET: Ticket = Ticket::MAX;
 
 #[derive(Default)]
 pub struct Spread {
-    looked_ms: u64,
-    /// So many looks in a row found the server ready.
+    checked_ms: u64,
+    /// Number of consecutive checks that found the preferred server ready.
     ready: u32,
-    /// It is being handed over.
-    pub under_way: bool,
+    /// Whether such a transfer is in progress.
+    pub in_progress: bool,
 }
 
 impl Replica {
-    pub(super) fn hand_to_its_server(&mut self) {
+    pub(super) fn transfer_to_preferred_leader(&mut self) {
         let Some(shard) = self.config.shard else {
             return;
         };
-        if self.now_ms < self.spread.looked_ms + LOOK_MS {
+        if self.now_ms < self.spread.checked_ms + CHECK_INTERVAL_MS {
             return;
         }
-        self.spread.looked_ms = self.now_ms;
+        self.spread.checked_ms = self.now_ms;
         let voters = &self.raft.members().voters;
         let server = voters.iter().nth(shard.place() % voters.len().max(1));
         let Some(server) = server
@@ -39,16 +40,17 @@ impl Replica {
             return;
         };
         self.spread.ready += 1;
-        if self.spread.ready >= LOOKS {
+        if self.spread.ready >= REQUIRED_CHECKS {
             self.spread.ready = 0;
-            self.spread.under_way = self.raft.transfer(TICKET, Some(server)).is_ok();
+            self.spread.in_progress = self.raft.transfer(TICKET, Some(server)).is_ok();
         }
     }
 
-    /// Whether the end of a hand-over concerns nobody else.
-    pub(super) fn was_own_hand_over(&mut self, ticket: Ticket) -> bool {
+    /// Returns whether `ticket` belongs to a transfer that the replica started by itself, and marks that transfer as
+    /// finished.
+    pub(super) fn finish_automatic_transfer(&mut self, ticket: Ticket) -> bool {
         if ticket == TICKET {
-            self.spread.under_way = false;
+            self.spread.in_progress = false;
         }
         ticket == TICKET
     }

@@ -1,7 +1,8 @@
-//! What a server says of itself with each message, and which messages are not taken for it.
+//! The sender information attached to each message, and the filtering of messages by lineage.
 //!
-//! Raft compares logs by index and term, which say nothing between two lineages: the one with the higher term would overwrite what
-//! the other has committed. So they don't hear each other. A server with an empty folder hears all, and joins the first that leads it.
+//! Raft compares logs by index and term, which are meaningless across lineages: the lineage with the higher term would
+//! overwrite entries that the other has committed. Servers of different lineages therefore ignore each other. A server
+//! with an empty data directory accepts all messages and joins the lineage of its first leader.
 
 use super::{Effect, Replica};
 use crate::raft::{Impossible, Message, Role};
@@ -9,13 +10,13 @@ use crate::types::{ClusterId, Lineage, ServerId};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// See the module.
+/// Information about the sender that accompanies each Raft message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// `None`: its folder is empty.
+    /// `None` if the sender's data directory is empty.
     pub lineage: Option<Lineage>,
     pub cluster: Option<ClusterId>,
-    /// It leads and takes no writes: its log is at the limit.
+    /// Whether the sender is a leader that rejects writes because its log has reached the limit.
     pub overloaded: bool,
 }
 
@@ -25,7 +26,7 @@ impl fmt::Display for Standing {
         let origin = if lineage.is_restored() {
             "restored"
         } else {
-            "begun empty"
+            "started empty"
         };
         match self.cluster {
             Some(cluster) => write!(f, "lineage {lineage} ({origin}, cluster {cluster})"),
@@ -34,17 +35,17 @@ impl fmt::Display for Standing {
     }
 }
 
-/// What the others have said.
+/// What this server has learned from its peers' [`Standing`].
 #[derive(Default)]
-pub struct Heard {
+pub struct PeerInfo {
     refused: BTreeMap<ServerId, Lineage>,
-    /// One of them has a restored folder.
+    /// Whether any peer has a restored data directory.
     restored: bool,
     overloaded: Option<ServerId>,
 }
 
 impl Replica {
-    /// To be sent along with the messages of the last step.
+    /// Returns the sender information to attach to the messages of the last step.
     pub fn standing(&self) -> Standing {
         Standing {
             lineage: (self.raft.last_index() > 0).then(|| self.raft.lineage()),
@@ -55,12 +56,15 @@ impl Replica {
 
     pub(super) fn leader_is_overloaded(&self) -> bool {
         match self.raft.role() {
-            Role::Leader => self.images.backlog > self.config.backlog_bytes,
-            _ => self.heard.overloaded.is_some() && self.heard.overloaded == self.raft.leader(),
+            Role::Leader => self.checkpointing.backlog > self.config.backlog_bytes,
+            _ => {
+                self.peer_info.overloaded.is_some()
+                    && self.peer_info.overloaded == self.raft.leader()
+            }
         }
     }
 
-    pub(super) fn take_introduced(
+    pub(super) fn receive_with_standing(
         &mut self,
         from: ServerId,
         standing: Standing,
@@ -68,14 +72,14 @@ impl Replica {
     ) -> Result<(), Impossible> {
         match (self.standing().lineage, standing.lineage) {
             (Some(ours), Some(theirs)) if !ours.fits(theirs) => {
-                if self.heard.refused.insert(from, theirs) != Some(theirs) {
+                if self.peer_info.refused.insert(from, theirs) != Some(theirs) {
                     self.effects.push(Effect::Refused {
                         server: from,
                         standing,
                     });
                 }
                 if matches!(message, Message::VoteRequest { .. }) {
-                    // So that it can tell its operator, too.
+                    // Respond, so that the sender can report the mismatch to its operator too.
                     self.effects.push(Effect::Send {
                         to: from,
                         message: Message::NOTHING,
@@ -83,25 +87,25 @@ impl Replica {
                 }
                 return Ok(());
             }
-            // Empty servers begin no cluster of their own beside a restored one that they know of.
-            (None, None) if self.heard.restored => return Ok(()),
-            (None, Some(theirs)) => self.heard.restored |= theirs.is_restored(),
+            // Empty servers must not form a new cluster if they know of a restored one.
+            (None, None) if self.peer_info.restored => return Ok(()),
+            (None, Some(theirs)) => self.peer_info.restored |= theirs.is_restored(),
             _ => {}
         }
-        self.take_message(from, message)?;
+        self.receive_message(from, message)?;
         if self.raft.leader() == Some(from) {
-            self.heard.overloaded = standing.overloaded.then_some(from);
+            self.peer_info.overloaded = standing.overloaded.then_some(from);
         }
         Ok(())
     }
 
-    pub(super) fn take_message(
+    pub(super) fn receive_message(
         &mut self,
         from: ServerId,
         message: Message,
     ) -> Result<(), Impossible> {
         if matches!(message, Message::Propose { .. }) && self.leader_is_overloaded() {
-            // Its sender did not know yet, and will ask again.
+            // The sender did not know about the overload yet, and will retry.
             return Ok(());
         }
         self.join.observe(&message);

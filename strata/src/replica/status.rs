@@ -1,12 +1,12 @@
-//! What a server says of itself.
+//! The status that a replica reports.
 
 use super::Replica;
 use crate::api::{InstallStatus, Status};
 use crate::raft::Message;
 use crate::types::Index;
 
-/// Whether the server has caught up with the cluster since its start: it has applied what a leader had
-/// committed when it first heard of one.
+/// Tracks whether the server has caught up since startup, that is, has applied everything that was committed when it
+/// first heard from a leader.
 #[derive(Debug, Default)]
 pub struct Join {
     target: Option<Index>,
@@ -40,7 +40,7 @@ impl Replica {
         self.replayed
     }
 
-    /// All that the replica knows; the program around it adds times.
+    /// Returns the replica's status. The server adds the timing fields.
     pub fn status(&self) -> Status {
         Status {
             name: self.raft.id().to_string(),
@@ -51,11 +51,11 @@ impl Replica {
             applied: self.machine.applied(),
             first_index: self.raft.first_index(),
             last_index: self.raft.last_index(),
-            checkpoint: self.images.checkpoint.clone(),
+            checkpoint: self.checkpointing.checkpoint.clone(),
             install: InstallStatus {
                 bytes_sent: self.raft.transfer_stats().bytes,
                 bytes_resent: self.raft.transfer_stats().resent,
-                ..self.images.status.clone()
+                ..self.checkpointing.status.clone()
             },
             members: self.members_status(),
             archive: self.archive_status(),

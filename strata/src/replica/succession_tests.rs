@@ -1,6 +1,6 @@
-//! Three servers that hear each other at once, and what becomes of them when their leader ends.
+//! Failover tests with three replicas and instant message delivery.
 
-use super::tests::{carry_out, config};
+use super::tests::{config, run_step};
 use super::*;
 use crate::api::{Answer, ApiError, KvOp, Request};
 use crate::raft::RecoveredLog;
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 const ELECTION_TICKS: u64 = 10;
 
-struct Three {
+struct Cluster {
     running: BTreeMap<ServerId, Replica>,
     now_ms: u64,
     answers: BTreeMap<Ticket, Result<Answer, ApiError>>,
@@ -23,23 +23,23 @@ fn server(id: u64, lease: bool) -> Replica {
     Replica::new(config, RecoveredLog::default(), Machine::new(), vec![], id).unwrap()
 }
 
-impl Three {
-    /// With a leader that the others have heard.
+impl Cluster {
+    /// Starts three replicas and runs them until all know the leader.
     fn start(lease: bool) -> Self {
-        let mut three = Self {
+        let mut cluster = Self {
             running: (1..=3)
                 .map(|id| (ServerId(id), server(id, lease)))
                 .collect(),
             now_ms: 0,
             answers: BTreeMap::new(),
         };
-        while three.leader().is_none() {
-            three.tick();
+        while cluster.leader().is_none() {
+            cluster.tick();
         }
         for _ in 0..5 {
-            three.tick();
+            cluster.tick();
         }
-        three
+        cluster
     }
 
     fn leader(&self) -> Option<ServerId> {
@@ -63,14 +63,14 @@ impl Three {
         }
     }
 
-    /// With all that follows from it.
+    /// Processes an input and all the messages that it causes.
     fn step(&mut self, id: ServerId, input: Input) {
         let mut inputs = VecDeque::from([(id, input)]);
         while let Some((to, input)) = inputs.pop_front() {
             let Some(replica) = self.running.get_mut(&to) else {
                 continue;
             };
-            for effect in carry_out(replica, input) {
+            for effect in run_step(replica, input) {
                 match effect {
                     Effect::Send { to: peer, message } => inputs.push_back((
                         peer,
@@ -102,8 +102,8 @@ impl Three {
         self.step(id, Input::Request { ticket, request });
     }
 
-    /// The leader's process ends; the others, from the last to the first.
-    fn end_leader(&mut self) -> (ServerId, Vec<ServerId>) {
+    /// Crashes the leader. Returns its ID and the other IDs in descending order.
+    fn crash_leader(&mut self) -> (ServerId, Vec<ServerId>) {
         let leader = self.leader().unwrap();
         self.running.remove(&leader);
         (leader, self.running.keys().rev().copied().collect())
@@ -111,40 +111,40 @@ impl Three {
 }
 
 #[test]
-fn a_leader_that_has_ended_is_replaced_before_it_would_be_missed() {
-    let mut three = Three::start(false);
-    let (ended, others) = three.end_leader();
-    three.step(others[0], Input::Ended { server: ended });
-    assert_eq!(three.leader(), None);
-    // Neither sent nor refused.
-    three.put(others[0], 1);
-    assert!(three.answers.is_empty());
-    three.step(others[1], Input::Ended { server: ended });
-    // The lowest id asks first, and at once.
-    assert_eq!(three.leader(), Some(others[1]));
-    assert!(three.answers[&1].is_ok(), "{:?}", three.answers);
+fn a_crashed_leader_is_replaced_before_the_election_timeout() {
+    let mut cluster = Cluster::start(false);
+    let (crashed, others) = cluster.crash_leader();
+    cluster.step(others[0], Input::Ended { server: crashed });
+    assert_eq!(cluster.leader(), None);
+    // The write waits: it is neither sent nor rejected.
+    cluster.put(others[0], 1);
+    assert!(cluster.answers.is_empty());
+    cluster.step(others[1], Input::Ended { server: crashed });
+    // The server with the lowest ID campaigns first, immediately.
+    assert_eq!(cluster.leader(), Some(others[1]));
+    assert!(cluster.answers[&1].is_ok(), "{:?}", cluster.answers);
 }
 
 #[test]
-fn who_asked_before_the_others_knew_is_answered_when_they_do() {
-    let mut three = Three::start(false);
-    let (ended, others) = three.end_leader();
-    three.step(others[1], Input::Ended { server: ended });
-    assert_eq!(three.leader(), None);
-    three.step(others[0], Input::Ended { server: ended });
-    assert_eq!(three.leader(), Some(others[1]));
+fn an_early_vote_request_is_granted_once_the_crash_is_detected() {
+    let mut cluster = Cluster::start(false);
+    let (crashed, others) = cluster.crash_leader();
+    cluster.step(others[1], Input::Ended { server: crashed });
+    assert_eq!(cluster.leader(), None);
+    cluster.step(others[0], Input::Ended { server: crashed });
+    assert_eq!(cluster.leader(), Some(others[1]));
 }
 
 #[test]
-fn a_lease_holds_although_the_leader_seems_to_have_ended() {
-    let mut three = Three::start(true);
-    let (ended, others) = three.end_leader();
+fn a_lease_is_honoured_even_if_the_leader_seems_to_have_crashed() {
+    let mut cluster = Cluster::start(true);
+    let (crashed, others) = cluster.crash_leader();
     for &id in &others {
-        three.step(id, Input::Ended { server: ended });
+        cluster.step(id, Input::Ended { server: crashed });
     }
     let mut ticks = 0;
-    while three.leader().is_none() {
-        three.tick();
+    while cluster.leader().is_none() {
+        cluster.tick();
         ticks += 1;
     }
     // The last heartbeat was up to two ticks ago.
@@ -155,97 +155,100 @@ fn a_lease_holds_although_the_leader_seems_to_have_ended() {
 }
 
 #[test]
-fn a_leader_that_one_server_takes_for_ended_goes_on() {
-    let mut three = Three::start(false);
-    let (leader, term) = (three.leader().unwrap(), three.term());
-    let other = three.running.keys().find(|id| **id != leader).copied();
+fn a_leader_survives_false_suspicion_by_one_server() {
+    let mut cluster = Cluster::start(false);
+    let (leader, term) = (cluster.leader().unwrap(), cluster.term());
+    let other = cluster.running.keys().find(|id| **id != leader).copied();
     for ticket in 0..20 {
-        three.step(other.unwrap(), Input::Ended { server: leader });
-        three.put(other.unwrap(), ticket);
-        three.tick();
-        three.tick();
+        cluster.step(other.unwrap(), Input::Ended { server: leader });
+        cluster.put(other.unwrap(), ticket);
+        cluster.tick();
+        cluster.tick();
     }
-    assert_eq!((three.leader(), three.term()), (Some(leader), term));
-    assert_eq!(three.answers.len(), 20);
-    assert!(three.answers.values().all(Result::is_ok));
+    assert_eq!((cluster.leader(), cluster.term()), (Some(leader), term));
+    assert_eq!(cluster.answers.len(), 20);
+    assert!(cluster.answers.values().all(Result::is_ok));
 }
 
 #[test]
-fn what_waited_for_a_leader_that_does_not_come_was_certainly_not_done() {
-    let mut three = Three::start(false);
-    let (ended, others) = three.end_leader();
-    // Nor does the third one live.
-    three.running.remove(&others[1]);
-    three.step(others[0], Input::Ended { server: ended });
-    three.put(others[0], 1);
+fn a_write_fails_definitely_if_no_leader_appears() {
+    let mut cluster = Cluster::start(false);
+    let (crashed, others) = cluster.crash_leader();
+    // The third server crashes too.
+    cluster.running.remove(&others[1]);
+    cluster.step(others[0], Input::Ended { server: crashed });
+    cluster.put(others[0], 1);
     for _ in 0..ELECTION_TICKS {
-        three.tick();
+        cluster.tick();
     }
-    let error = three.answers[&1].as_ref().unwrap_err();
+    let error = cluster.answers[&1].as_ref().unwrap_err();
     assert_eq!((error.code.as_str(), error.definite), ("no-leader", true));
-    // By now nobody waits.
-    three.put(others[0], 2);
-    assert!(three.answers[&2].is_err());
+    // By now, requests no longer wait for a leader.
+    cluster.put(others[0], 2);
+    assert!(cluster.answers[&2].is_err());
 }
 
 #[test]
 fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
     for leader_stays in [false, true] {
-        let mut three = Three::start(false);
-        let leader = three.leader().unwrap();
-        let others = three.running.keys().copied().filter(|id| *id != leader);
+        let mut cluster = Cluster::start(false);
+        let leader = cluster.leader().unwrap();
+        let others = cluster.running.keys().copied().filter(|id| *id != leader);
         let others: Vec<_> = others.collect();
-        let (stays, ended) = match leader_stays {
-            true => (leader, others),
-            false => (others[0], vec![leader, others[1]]),
+        let (stays, crashed) = if leader_stays {
+            (leader, others)
+        } else {
+            (others[0], vec![leader, others[1]])
         };
-        for &server in &ended {
-            three.running.remove(&server);
-            three.step(stays, Input::Ended { server });
+        for &server in &crashed {
+            cluster.running.remove(&server);
+            cluster.step(stays, Input::Ended { server });
         }
-        // Longer than a leader that has ended is remembered.
+        // Wait until the period of fast retries is over.
         for _ in 0..5 * ELECTION_TICKS {
-            three.tick();
+            cluster.tick();
         }
-        assert_eq!(three.leader(), None);
-        three.running.insert(ended[0], server(ended[0].0, false));
-        three.step(stays, Input::Returned { server: ended[0] });
+        assert_eq!(cluster.leader(), None);
+        cluster
+            .running
+            .insert(crashed[0], server(crashed[0].0, false));
+        cluster.step(stays, Input::Returned { server: crashed[0] });
         let mut ticks = 0;
-        while three.leader().is_none() {
-            three.tick();
+        while cluster.leader().is_none() {
+            cluster.tick();
             ticks += 1;
         }
-        // One for each server that might have asked before.
+        // One tick for each server that might have campaigned first.
         assert!(ticks <= 3, "{ticks}");
-        assert_eq!(three.leader(), Some(stays));
+        assert_eq!(cluster.leader(), Some(stays));
     }
 }
 
 #[test]
-fn a_full_log_takes_no_writes_whoever_hands_them_on() {
-    let mut three = Three::start(false);
-    let leader = three.leader().unwrap();
+fn a_full_log_rejects_writes_forwarded_by_followers() {
+    let mut cluster = Cluster::start(false);
+    let leader = cluster.leader().unwrap();
     let follower = ServerId(leader.0 % 3 + 1);
-    // No checkpoint is ever finished here.
+    // No checkpoint ever completes in this test.
     let refused = (1..10_000).find_map(|ticket| {
-        three.put(follower, ticket);
-        three.tick();
-        three.answers.remove(&ticket)?.err()
+        cluster.put(follower, ticket);
+        cluster.tick();
+        cluster.answers.remove(&ticket)?.err()
     });
     let refused = refused.expect("there is a limit");
     assert_eq!((&*refused.code, refused.definite), ("overloaded", true));
-    assert!(three.running[&leader].images.backlog < config().backlog_bytes + 200);
+    assert!(cluster.running[&leader].checkpointing.backlog < config().backlog_bytes + 200);
 
-    // Nor from a follower that has not heard of it.
-    let raft = three.running[&leader].raft();
+    // The leader also drops a proposal from a follower that does not know about the overload.
+    let raft = cluster.running[&leader].raft();
     let last = raft.last_index();
     let data = raft.entries(last, last, 0).remove(0).data;
-    three.step(
+    cluster.step(
         leader,
         Input::Message {
             from: follower,
             message: raft::Message::Propose { data },
         },
     );
-    assert_eq!(three.running[&leader].raft().last_index(), last);
+    assert_eq!(cluster.running[&leader].raft().last_index(), last);
 }

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 const BACKLOG: u64 = 64 << 10;
 
-/// A server that decides alone, keeps a log of 64 KiB at the most, and has no trigger for checkpoints.
-fn alone() -> Replica {
+/// Returns a single-node leader with a 64 KiB log limit and no checkpoint triggers.
+fn single_node_leader() -> Replica {
     lead(config())
 }
 
@@ -56,12 +56,12 @@ fn lead(config: Config) -> Replica {
     let mut replica =
         Replica::new(config, RecoveredLog::default(), Machine::new(), vec![], 1).unwrap();
     for now_ms in 0..100 {
-        carry_out(&mut replica, Input::Tick { now_ms });
+        run_step(&mut replica, Input::Tick { now_ms });
     }
     replica
 }
 
-/// Such a server on a log with these entries, which may lead a cluster of this name.
+/// Starts a single-node replica with the given log. `cluster` is the ID that it would assign.
 fn started(cluster: Option<ClusterId>, entries: Vec<Entry>) -> Replica {
     let mut config = config();
     config.raft.cluster = cluster;
@@ -77,8 +77,8 @@ fn started(cluster: Option<ClusterId>, entries: Vec<Entry>) -> Replica {
     Replica::new(config, restored, Machine::new(), vec![], 1).unwrap()
 }
 
-/// Stores at once what is to be stored; returns the other effects.
-pub fn carry_out(replica: &mut Replica, input: Input) -> Vec<Effect> {
+/// Processes an input, acknowledges all writes immediately, and returns the other effects.
+pub fn run_step(replica: &mut Replica, input: Input) -> Vec<Effect> {
     let (mut inputs, mut seen) = (vec![input], Vec::new());
     while let Some(input) = inputs.pop() {
         let mut effects = replica.step(input).unwrap();
@@ -105,7 +105,7 @@ fn put(replica: &mut Replica, ticket: Ticket) -> Vec<Effect> {
         stale: false,
         timeout_ms: None,
     };
-    carry_out(replica, Input::Request { ticket, request })
+    run_step(replica, Input::Request { ticket, request })
 }
 
 fn refused(effects: &[Effect]) -> Option<&str> {
@@ -118,8 +118,8 @@ fn refused(effects: &[Effect]) -> Option<&str> {
 }
 
 #[test]
-fn a_log_at_half_its_limit_asks_for_a_checkpoint_and_a_full_one_refuses_writes() {
-    let mut replica = alone();
+fn a_half_full_log_triggers_a_checkpoint_and_a_full_one_rejects_writes() {
+    let mut replica = single_node_leader();
     let mut checkpoint = None;
     let mut accepted = 0;
     for ticket in 0.. {
@@ -137,7 +137,7 @@ fn a_log_at_half_its_limit_asks_for_a_checkpoint_and_a_full_one_refuses_writes()
     let (after, meta) = checkpoint.expect("a checkpoint begins before writes are refused");
     assert!((30..=33).contains(&after), "{after}");
     assert!((60..=65).contains(&accepted), "{accepted}");
-    // What came in while it was written is in the log only, and more than half: the next one begins.
+    // The writes that arrived during the checkpoint exceed half the limit, so the next checkpoint starts.
     let written = Input::CheckpointWritten {
         meta,
         file: None,
@@ -145,11 +145,11 @@ fn a_log_at_half_its_limit_asks_for_a_checkpoint_and_a_full_one_refuses_writes()
         oldest: 0,
         millis: 1.0,
     };
-    carry_out(&mut replica, written);
+    run_step(&mut replica, written);
     assert_eq!(refused(&put(&mut replica, 1_000)), None);
 }
 
-/// Lets the server lead; what is in its log then, and what names the program was told.
+/// Runs a server until it is the leader. Returns its log and the cluster IDs that it reported.
 fn led(cluster: u64, mut log: Vec<Entry>) -> (Vec<Entry>, Vec<ClusterId>) {
     let mut replica = started(Some(ClusterId(cluster)), log.clone());
     let mut names = Vec::new();
@@ -175,14 +175,14 @@ fn led(cluster: u64, mut log: Vec<Entry>) -> (Vec<Entry>, Vec<ClusterId>) {
 }
 
 #[test]
-fn the_first_leader_that_can_names_the_cluster_and_later_ones_keep_the_name() {
+fn the_first_leader_assigns_the_cluster_id_and_later_ones_keep_it() {
     let (log, names) = led(7, vec![]);
     assert_eq!((log.len(), names), (1, vec![ClusterId(7)]));
     let (log, names) = led(8, log);
     assert_eq!((log.len(), names), (2, vec![ClusterId(7)]));
     assert_eq!(log[1].kind, EntryKind::Noop);
 
-    // A log of an earlier version: members without a name.
+    // A log from an earlier version has a membership without a cluster ID.
     let mut old = log;
     let members = Membership::of([ServerId(1)]);
     old[0].data = postcard::to_stdvec(&members).unwrap().into();
@@ -202,7 +202,7 @@ struct Checkpointed {
 }
 
 impl Checkpointed {
-    /// With a checkpoint after `entries`, over a state of 6 MB.
+    /// Creates a server with 6 MB of state that takes a checkpoint every `entries` entries.
     fn new(mode: Mode, entries: u64) -> Self {
         let policy = Policy {
             mode,
@@ -227,14 +227,14 @@ impl Checkpointed {
         for _ in 0..6_000 {
             let key = format!("filler{}", server.ticket);
             let value = "v".repeat(1 << 10);
-            server.ask(KvOp::Put { key, value });
+            server.request_op(KvOp::Put { key, value });
         }
         server.step(Input::Checkpoint);
         server.longest_log = 0;
         server
     }
 
-    fn ask(&mut self, op: KvOp) {
+    fn request_op(&mut self, op: KvOp) {
         self.ticket += 1;
         let request = Request {
             op,
@@ -247,7 +247,7 @@ impl Checkpointed {
     }
 
     fn step(&mut self, input: Input) {
-        for effect in carry_out(&mut self.replica, input) {
+        for effect in run_step(&mut self.replica, input) {
             if let Effect::WriteCheckpoint {
                 meta,
                 captured,
@@ -274,13 +274,13 @@ impl Checkpointed {
 }
 
 #[test]
-fn a_large_state_of_which_little_changes_is_checkpointed_as_often_as_it_is_asked() {
+fn a_large_state_with_few_changes_is_checkpointed_on_every_trigger() {
     for mode in [Mode::Levels, Mode::Incremental] {
         let mut server = Checkpointed::new(mode, 300);
         let before = server.replica.status().checkpoint;
         let written = 12_000;
         for number in 0..written {
-            server.ask(KvOp::Add {
+            server.request_op(KvOp::Add {
                 key: format!("account{}", number % 8),
                 amount: 1,
             });
@@ -293,7 +293,7 @@ fn a_large_state_of_which_little_changes_is_checkpointed_as_often_as_it_is_asked
         assert!(server.longest_chain <= chain::MAX_CHAIN, "{mode:?}");
         let status = server.replica.status().checkpoint;
         assert!(status.written - before.written >= written / 300);
-        // A log of about 100 B an entry, and every page of the accounts anew each time.
+        // Each entry takes about 100 bytes of log, and each checkpoint rewrites every page of the accounts.
         let bytes = status.bytes_written - before.bytes_written;
         assert!(bytes < 5 * 2 * written * 100, "{mode:?}: {bytes}");
         let loaded = server.checkpoints.load(2).unwrap().machine;
@@ -309,32 +309,32 @@ fn a_large_state_of_which_little_changes_is_checkpointed_as_often_as_it_is_asked
 }
 
 #[test]
-fn small_changes_all_over_a_large_state_wait_until_they_are_worth_their_pages() {
+fn checkpoints_of_scattered_small_changes_are_deferred() {
     let mut server = Checkpointed::new(Mode::Levels, 10);
     let before = server.replica.status().checkpoint;
     for number in 0..2_000 {
-        server.ask(KvOp::Add {
+        server.request_op(KvOp::Add {
             key: format!("n{}", number * 7_919 % 6_000),
             amount: 1,
         });
-        server.ask(KvOp::Delete {
+        server.request_op(KvOp::Delete {
             key: format!("filler{}", number * 7_919 % 6_000),
         });
     }
     let status = server.replica.status().checkpoint;
     assert!(status.deferred > before.deferred);
-    assert!(status.written > before.written, "put off, not given up");
+    assert!(status.written > before.written, "deferred, not abandoned");
     let written = status.bytes_written - before.bytes_written;
     let changed = status.bytes_changed - before.bytes_changed;
     assert!(written <= 5 * changed, "{written} for {changed}");
 }
 
 #[test]
-fn who_wants_everything_every_time_gets_it() {
+fn full_mode_writes_a_full_checkpoint_on_every_trigger() {
     let mut server = Checkpointed::new(Mode::Full, 300);
     let before = server.replica.status().checkpoint.written;
     for _ in 0..900 {
-        server.ask(KvOp::Add {
+        server.request_op(KvOp::Add {
             key: "n".into(),
             amount: 1,
         });
@@ -345,8 +345,8 @@ fn who_wants_everything_every_time_gets_it() {
 }
 
 #[test]
-fn nothing_is_kept_for_clients_that_have_gone() {
-    let mut replica = alone();
+fn abandoned_requests_are_dropped() {
+    let mut replica = single_node_leader();
     let request = |op| Request {
         op,
         session: None,
@@ -358,7 +358,7 @@ fn nothing_is_kept_for_clients_that_have_gone() {
         amount: 1,
     };
     let get = KvOp::Get { key: "n".into() };
-    // The disk does not answer, so that nothing is committed.
+    // The writes are never acknowledged by the disk, so nothing is committed.
     for (ticket, op) in [(1, add.clone()), (2, add), (3, get)] {
         let request = request(op);
         replica.step(Input::Request { ticket, request }).unwrap();
@@ -369,7 +369,7 @@ fn nothing_is_kept_for_clients_that_have_gone() {
     let tickets = [1, 3].into();
     replica.step(Input::Abandoned { tickets }).unwrap();
     assert_eq!(waiting(&replica), 1);
-    // At its deadline the one that is left is answered, and nobody else.
+    // Only the remaining request gets a response at its deadline.
     let effects = replica.step(Input::Tick { now_ms: 10_000 }).unwrap();
     let answered: Vec<Ticket> = effects
         .iter()
@@ -382,8 +382,8 @@ fn nothing_is_kept_for_clients_that_have_gone() {
 }
 
 #[test]
-fn clients_whose_writes_came_back_in_an_image_are_answered_from_it() {
-    let mut replica = alone();
+fn writes_contained_in_a_snapshot_get_their_responses_from_it() {
+    let mut replica = single_node_leader();
     let add = KvOp::Add {
         key: "n".into(),
         amount: 5,
@@ -392,7 +392,7 @@ fn clients_whose_writes_came_back_in_an_image_are_answered_from_it() {
         let client = ClientId::Chosen(client);
         Some(Session { client, sequence })
     };
-    // The disk does not answer, so that nothing is committed here.
+    // The writes are never acknowledged by the disk, so nothing is committed locally.
     let sessions = [session(7, 1), None, session(8, 1)];
     for (ticket, session) in (1..).zip(sessions) {
         let request = Request {
@@ -405,7 +405,7 @@ fn clients_whose_writes_came_back_in_an_image_are_answered_from_it() {
         let answers = |effect: &Effect| matches!(effect, Effect::Answer { .. });
         assert!(!effects.iter().any(answers));
     }
-    // The leader's state has the first two, and others before them.
+    // The leader's snapshot contains the first two writes, after other entries.
     let mut machine = Machine::new();
     machine.skip(100);
     for (sequence, session) in (1..).zip(&sessions[..2]) {
@@ -441,11 +441,14 @@ fn clients_whose_writes_came_back_in_an_image_are_answered_from_it() {
     assert_eq!((answer.value.as_deref(), answer.index), (Some("5"), 101));
     let error = answers[&2].as_ref().unwrap_err();
     assert_eq!((error.code.as_str(), error.definite), ("no-answer", false));
-    assert!(!answers.contains_key(&3), "it is still to be done");
+    assert!(
+        !answers.contains_key(&3),
+        "the third write is still pending"
+    );
 }
 
 #[test]
-fn a_log_that_a_crash_left_uncut_is_cut_at_the_start() {
+fn a_log_left_uncompacted_by_a_crash_is_compacted_at_startup() {
     let entries = (1..=150).map(|index| Entry {
         term: 1,
         index,

@@ -1,6 +1,7 @@
-//! What operators ask over HTTP: `POST /admin/members`, `/admin/transfer`, `/admin/snapshot` and `/admin/durable` of [`crate::api`].
+//! The HTTP admin endpoints of [`crate::api`]: `POST /admin/members`, `/admin/transfer`, `/admin/snapshot` and
+//! `/admin/durable`.
 
-use super::http::{Body, Door, bad_request};
+use super::http::{AppState, Body, bad_request};
 use super::snapshots;
 use crate::api::{
     Answer, ApiError, Durable, MemberChange, MembersRequest, SnapshotTaken, TransferRequest,
@@ -14,79 +15,88 @@ use axum::extract::State;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// A request that names no limit ends by then. Catching up may take most of it.
+/// Default timeout of an admin request. A learner may need most of it to catch up.
 const TIMEOUT_MS: u64 = 40_000;
 const TRANSFER_TIMEOUT_MS: u64 = 10_000;
-/// The replica answers by the deadline; this is for one that can't.
-const LAST_RESORT: Duration = Duration::from_secs(3);
-/// Between two looks at the archive.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+/// Extra time to wait after the deadline, in case the replica is stuck and cannot respond.
+const STUCK_REPLICA_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval between polls of the archive.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub async fn members(State(door): State<Door>, body: Body) -> Result<Json<Answer>, ApiError> {
+pub async fn members(State(app): State<AppState>, body: Body) -> Result<Json<Answer>, ApiError> {
     let request: MembersRequest = read(&body.bytes)?;
     let order = Admin::Change(change(request.change)?);
     let timeout_ms = request.timeout_ms.unwrap_or(TIMEOUT_MS);
-    ask(&door, request.shard, order, timeout_ms).await
+    call(&app, request.shard, order, timeout_ms).await
 }
 
-pub async fn transfer(State(door): State<Door>, body: Body) -> Result<Json<Answer>, ApiError> {
+pub async fn transfer(State(app): State<AppState>, body: Body) -> Result<Json<Answer>, ApiError> {
     let text = match &body.bytes[..] {
         b"" => b"{}",
         text => text,
     };
     let TransferRequest { to, shard } = read(text)?;
     let order = Admin::Transfer(to.map(ServerId));
-    ask(&door, shard, order, TRANSFER_TIMEOUT_MS).await
+    call(&app, shard, order, TRANSFER_TIMEOUT_MS).await
 }
 
-/// Takes a global snapshot; answers its number when all shards have passed it.
-pub async fn snapshot(State(door): State<Door>) -> Result<Json<SnapshotTaken>, ApiError> {
-    door.must_be_ready()?;
-    let snapshot = snapshots::take(&door).await?;
+/// Takes a global snapshot and responds with its number once all shards have passed it.
+pub async fn snapshot(State(app): State<AppState>) -> Result<Json<SnapshotTaken>, ApiError> {
+    app.ensure_ready()?;
+    let snapshot = snapshots::take(&app).await?;
     Ok(Json(SnapshotTaken { snapshot }))
 }
 
-/// Answers when a loss of all servers would not take an entry or a snapshot any more. The archive itself is asked, so any server can tell.
-pub async fn durable(State(door): State<Door>, body: Body) -> Result<Json<Durable>, ApiError> {
-    let asked: Durable = read(&body.bytes)?;
-    let wanted = match (door.layout.shards(), asked.index, asked.snapshot) {
+/// Responds once the given entry or snapshot would survive the loss of all servers. It queries the archive itself, so
+/// any server can respond.
+pub async fn durable(State(app): State<AppState>, body: Body) -> Result<Json<Durable>, ApiError> {
+    let request_body: Durable = read(&body.bytes)?;
+    let wanted = match (
+        app.layout.shards(),
+        request_body.index,
+        request_body.snapshot,
+    ) {
         (1, Some(wanted), None) | (2.., None, Some(wanted)) => wanted,
-        (1, ..) => return Err(bad_request("there is one shard: name an `index`")),
-        _ => return Err(bad_request("there are several shards: name a `snapshot`")),
+        (1, ..) => return Err(bad_request("the cluster has one shard: specify an `index`")),
+        _ => {
+            return Err(bad_request(
+                "the cluster has several shards: specify a `snapshot`",
+            ));
+        }
     };
-    door.must_be_ready()?;
-    let objects = door.shared.archive.get();
+    app.ensure_ready()?;
+    let objects = app.shared.archive.get();
     let objects = objects.ok_or_else(|| bad_request("this server has no --archive"))?;
-    let look = async || {
-        let name = door.shared.status().cluster.unwrap_or_default();
-        let name = u64::from_str_radix(&name, 16).map_err(|_| "the cluster has no name yet")?;
+    let query = async || {
+        let name = app.shared.status().cluster.unwrap_or_default();
+        let name = u64::from_str_radix(&name, 16).map_err(|_| "the cluster has no ID yet")?;
         let objects = objects.clone();
-        let look = move || stock::durable(objects.as_ref(), ClusterId(name));
-        let seen = tokio::task::spawn_blocking(look)
+        let query = move || stock::durable(objects.as_ref(), ClusterId(name));
+        let seen = tokio::task::spawn_blocking(query)
             .await
             .map_err(|error| error.to_string())?;
         seen.map_err(|error| error.to_string())
     };
-    let mut why = "the archive does not answer".to_owned();
+    let mut why = "the archive does not respond".to_owned();
     let waiting = async {
         loop {
-            why = match look().await {
+            why = match query().await {
                 Ok(reached) if reached >= wanted => return reached,
-                Ok(reached) => format!("the archive has come to {reached}"),
+                Ok(reached) => format!("the archive has only reached {reached}"),
                 Err(why) => why,
             };
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let limit = asked
+    let limit = request_body
         .timeout_ms
         .unwrap_or(TIMEOUT_MS)
         .min(MAX_ADMIN_TIMEOUT_MS);
     let reached = tokio::time::timeout(Duration::from_millis(limit), waiting).await;
     let reached = reached.map_err(|_| ApiError::new("timeout", false, why))?;
     Ok(Json(Durable {
-        index: asked.index.and(Some(reached)),
-        snapshot: asked.snapshot.and(Some(reached)),
+        index: request_body.index.and(Some(reached)),
+        snapshot: request_body.snapshot.and(Some(reached)),
         timeout_ms: None,
     }))
 }
@@ -97,7 +107,7 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
 
 fn change(change: MemberChange) -> Result<Change, ApiError> {
     let server = |id: u64| match id {
-        0 => Err(bad_request("0 is no server id")),
+        0 => Err(bad_request("0 is not a valid server id")),
         id => Ok(ServerId(id)),
     };
     let address = |addr: Option<String>| match addr {
@@ -125,35 +135,35 @@ fn change(change: MemberChange) -> Result<Change, ApiError> {
     })
 }
 
-/// Which shard it is about: the only one need not be named.
-fn shard(door: &Door, named: Option<u16>) -> Result<ShardId, ApiError> {
-    let shards = door.layout.shards();
+/// Returns the shard that a request refers to. It may be omitted if there is only one.
+fn shard(app: &AppState, named: Option<u16>) -> Result<ShardId, ApiError> {
+    let shards = app.layout.shards();
     match named.map(ShardId) {
         None if shards == 1 => Ok(ShardId::default()),
         Some(shard) if shard.place() < shards => Ok(shard),
         _ => Err(bad_request(format!(
-            "there are the shards 0 to {}: name one of them in the field `shard`",
+            "the cluster has shards 0 to {}: specify one of them in the field `shard`",
             shards - 1
         ))),
     }
 }
 
-async fn ask(
-    door: &Door,
+async fn call(
+    app: &AppState,
     named: Option<u16>,
     request: Admin,
     timeout_ms: u64,
 ) -> Result<Json<Answer>, ApiError> {
-    let shard = shard(door, named)?;
+    let shard = shard(app, named)?;
     let timeout_ms = timeout_ms.min(MAX_ADMIN_TIMEOUT_MS);
-    door.must_be_ready()?;
-    let patience = Duration::from_millis(timeout_ms) + LAST_RESORT;
+    app.ensure_ready()?;
+    let max_wait = Duration::from_millis(timeout_ms) + STUCK_REPLICA_TIMEOUT;
     let input = |ticket| Input::Admin {
         ticket,
         request,
         timeout_ms,
     };
-    door.ask(shard, None, patience, input).await.map(Json)
+    app.call(shard, None, max_wait, input).await.map(Json)
 }
 
 #[cfg(test)]
@@ -163,7 +173,7 @@ mod tests {
     use axum::response::IntoResponse;
 
     #[test]
-    fn requests_are_read_as_documented_and_nonsense_is_refused() {
+    fn documented_requests_are_parsed_and_invalid_ones_rejected() {
         let parse = |text: &str| {
             let request: MembersRequest = read(text.as_bytes())?;
             change(request.change)
@@ -196,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_asked_again_elsewhere_or_later_is_told_apart_by_the_status() {
+    fn the_status_code_shows_whether_a_request_can_be_retried() {
         let of = |code, definite| ApiError::new(code, definite, "").into_response().status();
         assert_eq!(of("change-under-way", true), StatusCode::CONFLICT);
         assert_eq!(of("not-leader", true), StatusCode::SERVICE_UNAVAILABLE);

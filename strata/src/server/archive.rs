@@ -1,5 +1,5 @@
-//! The threads that archive: some for the log and some for checkpoints, so that neither waits for the other. Each has some of the
-//! shards.
+//! The archive writer threads. The log and the checkpoints have separate threads, so that neither blocks the other.
+//! Each thread serves a subset of the shards.
 
 use super::jobs::Jobs;
 use super::shared::Shared;
@@ -17,16 +17,16 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
-/// A part that can't be sent is sent again for so long, before all of its checkpoint is made anew.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Of each kind: storage is slow to answer, and can do several things at once.
-const MOST_THREADS: usize = 8;
-/// The log says so often that the archive is still out of order.
-const REMIND: Duration = Duration::from_secs(60);
+/// How long a failed part upload is retried before the whole checkpoint is started again.
+const UPLOAD_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum number of threads of each kind. Object storage has high latency but serves requests in parallel.
+const MAX_THREADS: usize = 8;
+/// Interval at which a continuing archive failure is logged again.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
 type Orders = Sender<(ShardId, Box<Order>)>;
 
-/// Hands orders to the threads. Without an archive there are no threads, and no orders.
+/// Dispatches work to the archive threads. Without an archive there are no threads and no work.
 #[derive(Clone, Default)]
 pub struct ArchiveThreads {
     log: Arc<[Orders]>,
@@ -34,17 +34,18 @@ pub struct ArchiveThreads {
 }
 
 impl ArchiveThreads {
-    pub fn carry_out(&self, shard: ShardId, order: Box<Order>) {
+    pub fn submit(&self, shard: ShardId, order: Box<Order>) {
         let threads = match order.work.lane() {
             Lane::Log => &self.log,
             Lane::Checkpoints => &self.checkpoints,
         };
-        // The threads end only with the process.
+        // The threads run until the process exits.
         let _ = threads[shard.place() % threads.len()].send((shard, order));
     }
 }
 
-/// Opens the archive, and asks nobody yet. What can't be an archive, for want of credentials above all, is refused.
+/// Opens the archive, without sending a request yet, and starts the threads. Fails on invalid settings, such as missing
+/// credentials.
 pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThreads, ServerError> {
     let Some(settings) = &config.archive_to else {
         return Ok(ArchiveThreads::default());
@@ -53,7 +54,7 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
     let place = Place::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(refused)?;
     if matches!(&place, Place::WebHdfs(address) if address.user.is_none()) {
         tracing::warn!(
-            "HADOOP_USER_NAME is not set: HDFS takes this server for dr.who, who is seldom allowed to write"
+            "HADOOP_USER_NAME is not set: HDFS will treat this server as user dr.who, which usually has no write permission"
         );
     }
     let objects = place.open(true).map_err(refused)?;
@@ -61,9 +62,9 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
     let mut servers = config.peers.clone();
     servers.extend(config.own_address().map(|address| (config.id, address)));
     let layout = &config.layout;
-    let threads = layout.shards().min(MOST_THREADS);
+    let threads = layout.shards().min(MAX_THREADS);
     let rate = (settings.rate / threads as u64).max(1);
-    let start = |name: &str, rate: Option<u64>, patience| {
+    let start = |name: &str, rate: Option<u64>, retry_timeout| {
         let (orders, queue) = channel::<(ShardId, Box<Order>)>();
         let (jobs, objects, keep) = (jobs.clone(), objects.clone(), settings.keep);
         let (bounds, servers) = (layout.bounds().to_vec(), servers.clone());
@@ -72,7 +73,7 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
             for (shard, order) in queue {
                 let writer = writers.entry(shard).or_insert_with(|| {
                     let pace = rate.map(Pace::new);
-                    Writer::new(objects.clone(), shard.0.into(), keep, pace, patience)
+                    Writer::new(objects.clone(), shard.0.into(), keep, pace, retry_timeout)
                         .with_bounds(&bounds)
                         .with_servers(&servers)
                 });
@@ -84,26 +85,26 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
         })?;
         Ok::<_, ServerError>(orders)
     };
-    let all = |name: &str, rate, patience| {
-        let threads = (0..threads).map(|_| start(name, rate, patience));
+    let all = |name: &str, rate, retry_timeout| {
+        let threads = (0..threads).map(|_| start(name, rate, retry_timeout));
         threads.collect::<Result<Arc<[_]>, _>>()
     };
     Ok(ArchiveThreads {
         log: all("archive-log", None, Duration::ZERO)?,
-        checkpoints: all("archive", Some(rate), PATIENCE)?,
+        checkpoints: all("archive", Some(rate), UPLOAD_RETRY_TIMEOUT)?,
     })
 }
 
-/// Tells the server's log of an archive that fails or has stopped.
+/// Logs when archiving fails, stops or recovers.
 #[derive(Default)]
-pub struct Alarm {
-    /// The state that was told last, and when.
-    told: Option<(String, Instant)>,
+pub struct FailureLogger {
+    /// The last state that was logged, and when.
+    logged: Option<(String, Instant)>,
 }
 
-impl Alarm {
-    /// Returns whether there was something to say.
-    pub fn tell(&mut self, shard: ShardId, status: &ArchiveStatus, now: Instant) -> bool {
+impl FailureLogger {
+    /// Logs the status if necessary. Returns whether it did.
+    pub fn report(&mut self, shard: ShardId, status: &ArchiveStatus, now: Instant) -> bool {
         let ArchiveStatus {
             state,
             lag_entries,
@@ -111,16 +112,18 @@ impl Alarm {
             ..
         } = status;
         let shard = shard.0;
-        match (state.as_str(), &self.told) {
-            (_, Some((told, at))) if told == state && now < *at + REMIND => return false,
+        match (state.as_str(), &self.logged) {
+            (_, Some((logged, at))) if logged == state && now < *at + REMINDER_INTERVAL => {
+                return false;
+            }
             ("failing" | "stopped", _) => {
                 let why = status.error.as_deref().unwrap_or_default();
                 tracing::error!(shard, lag_entries, lag_ms, "the archive is {state}: {why}");
-                self.told = Some((state.clone(), now));
+                self.logged = Some((state.clone(), now));
             }
             ("archiving", Some(_)) => {
-                tracing::info!(shard, "the archive works again");
-                self.told = None;
+                tracing::info!(shard, "the archive is working again");
+                self.logged = None;
             }
             _ => return false,
         }
@@ -133,9 +136,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trouble_is_told_at_once_each_minute_and_when_it_ends() {
-        let (mut alarm, began) = (Alarm::default(), Instant::now());
-        for (second, state, told) in [
+    fn failures_are_logged_at_once_then_every_minute_and_on_recovery() {
+        let (mut alarm, began) = (FailureLogger::default(), Instant::now());
+        for (second, state, logged) in [
             (0, "archiving", false),
             (1, "failing", true),
             (60, "failing", false),
@@ -150,7 +153,7 @@ mod tests {
                 ..ArchiveStatus::default()
             };
             let now = began + Duration::from_secs(second);
-            assert_eq!(alarm.tell(ShardId(0), &status, now), told, "{second}");
+            assert_eq!(alarm.report(ShardId(0), &status, now), logged, "{second}");
         }
     }
 }

@@ -1,13 +1,13 @@
-//! Connections of clients: how many there may be, and how long one may keep its place.
+//! Client connection limits and timeouts.
 //!
-//! A [`Port`] accepts them. Each has a place until it ends. When all are taken, the connection that has waited longest for
-//! its client makes room; if none has waited for long, the new client is told that there is no room, by an answer that it
-//! can read, and nothing of what it asked is done.
+//! A [`ClientListener`] accepts connections, and each occupies a slot until it closes. When all slots are taken, the
+//! connection that has waited longest for its client is evicted. If none has waited long enough, the new client gets a
+//! well-formed error response and its request is not executed.
 //!
-//! A connection that waits for its client too long is closed ([`Patience`]). While a request is worked on, it waits for
-//! nobody; [`Line`] says so.
+//! A connection that waits too long for its client is closed ([`Timeouts`]). [`Activity`] tracks whether it is waiting;
+//! time spent processing a request does not count.
 
-use super::open_files::Shares;
+use super::open_files::ConnectionLimits;
 use crate::api::ApiError;
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
@@ -25,53 +25,53 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, Sleep, timeout};
 
-/// How long a client may let its connection wait.
+/// How long a connection waits for its client.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
-    /// For the next request.
+pub struct Timeouts {
+    /// Timeout for the start of the next request.
     pub idle: Duration,
-    /// For the rest of a request's head.
+    /// Timeout for the rest of a request's headers.
     pub head: Duration,
-    /// For the whole of its body.
+    /// Timeout for the whole request body.
     pub body: Duration,
-    /// Until it takes more of an answer.
-    pub answer: Duration,
-    /// Who has waited for less may be about to hear from its client, and need not make room.
-    pub least: Duration,
+    /// Timeout for the client to accept more of a response.
+    pub response: Duration,
+    /// Minimum wait before a connection may be evicted. One that has waited less may be about to receive a request.
+    pub min_idle: Duration,
 }
 
-impl Default for Patience {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
-            // Longer than clients usually keep a connection for later.
+            // Longer than clients usually keep idle connections in their pools.
             idle: Duration::from_secs(120),
             head: Duration::from_secs(10),
             body: Duration::from_secs(30),
-            answer: Duration::from_secs(30),
-            least: Duration::from_secs(1),
+            response: Duration::from_secs(30),
+            min_idle: Duration::from_secs(1),
         }
     }
 }
 
-/// A connection that was told to go is gone by then.
-const GOING: Duration = Duration::from_millis(200);
-/// For a client that is told that there is no room.
-const REFUSING: Duration = Duration::from_secs(1);
-const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
+/// How long to wait for an evicted connection to close.
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
+/// Time limit for sending a rejection to a client.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Where clients connect.
-pub struct Port {
+/// Accepts client connections.
+pub struct ClientListener {
     listener: TcpListener,
-    pub places: Arc<Places>,
-    /// For those that are told that there is no room. When these are taken too, clients wait to be accepted.
+    pub slots: Arc<Slots>,
+    /// Limits concurrent rejections. When it is exhausted too, new clients wait to be accepted.
     refusals: Arc<Semaphore>,
 }
 
-/// What is known of all connections.
-pub struct Places {
+/// The connection slots and the state of all open connections.
+pub struct Slots {
     free: Arc<Semaphore>,
     pub limit: usize,
-    patience: Patience,
+    timeouts: Timeouts,
     taken: Mutex<Taken>,
     pub refused: AtomicU64,
     pub displaced: AtomicU64,
@@ -84,93 +84,94 @@ struct Taken {
 }
 
 struct Open {
-    line: Line,
-    /// Dropped: the connection is to go.
+    activity: Activity,
+    /// Dropping this evicts the connection.
     stay: Option<oneshot::Sender<()>>,
 }
 
-/// What a connection waits for. Clones are the same one's.
+/// A shared handle to the state of one connection.
 #[derive(Clone)]
-pub struct Line {
-    state: Arc<Mutex<Waits>>,
-    pub patience: Patience,
+pub struct Activity {
+    state: Arc<Mutex<Phase>>,
+    pub timeouts: Timeouts,
 }
 
-/// For what, and since when.
+/// What a connection is waiting for, and since when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Waits {
-    /// For a request to begin.
+enum Phase {
+    /// Waiting for a request to begin.
     Idle(Instant),
-    /// For the rest of a request's head.
+    /// Waiting for the rest of a request's headers.
     Head(Instant),
-    /// For nobody: a request is worked on.
+    /// Processing a request.
     Busy,
 }
 
 /// One client's connection.
 pub struct ClientConnection {
     stream: TcpStream,
-    line: Line,
-    /// Ends when the connection is to make room; `None`: it did.
+    activity: Activity,
+    /// Completes when the connection is evicted, and is then set to `None`.
     stay: Option<oneshot::Receiver<()>>,
-    /// Never later than the moment at which the connection has waited too long; looks again when it comes.
-    alarm: Pin<Box<Sleep>>,
-    /// Since when the client takes nothing of its answer.
+    /// Fires no later than the current deadline, which is then checked again.
+    timer: Pin<Box<Sleep>>,
+    /// When the client stopped reading its response.
     stalled: Option<Instant>,
     number: u64,
-    places: Arc<Places>,
-    _place: OwnedSemaphorePermit,
+    slots: Arc<Slots>,
+    _slot: OwnedSemaphorePermit,
 }
 
-impl Port {
-    pub fn new(listener: TcpListener, shares: &Shares, patience: Patience) -> Self {
-        let places = Places {
-            free: Arc::new(Semaphore::new(shares.clients)),
-            limit: shares.clients,
-            patience,
+impl ClientListener {
+    pub fn new(
+        listener: TcpListener,
+        connection_limits: &ConnectionLimits,
+        timeouts: Timeouts,
+    ) -> Self {
+        let slots = Slots {
+            free: Arc::new(Semaphore::new(connection_limits.clients)),
+            limit: connection_limits.clients,
+            timeouts,
             taken: Mutex::default(),
             refused: AtomicU64::new(0),
             displaced: AtomicU64::new(0),
         };
         Self {
             listener,
-            places: Arc::new(places),
-            refusals: Arc::new(Semaphore::new(shares.refused)),
+            slots: Arc::new(slots),
+            refusals: Arc::new(Semaphore::new(connection_limits.refused)),
         }
     }
 
-    /// Tells a client that there is no room.
+    /// Rejects a client because all slots are taken.
     async fn refuse(&self, stream: TcpStream) {
-        self.places.refused.fetch_add(1, Ordering::Relaxed);
-        let message = format!(
-            "all {} connections of clients are in use",
-            self.places.limit
-        );
+        self.slots.refused.fetch_add(1, Ordering::Relaxed);
+        let message = format!("all {} client connections are in use", self.slots.limit);
         let permit = self.refusals.clone().acquire_owned().await;
         tokio::spawn(async move {
-            // It may go before it has read all.
-            let _ = timeout(REFUSING, say_no_room(stream, message)).await;
+            // The client may disconnect before reading the whole response.
+            let _ = timeout(REJECTION_TIMEOUT, send_overloaded(stream, message)).await;
             drop(permit);
         });
     }
 }
 
-impl Listener for Port {
+impl Listener for ClientListener {
     type Io = ClientConnection;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (ClientConnection, SocketAddr) {
         loop {
             match self.listener.accept().await {
-                Ok((stream, from)) => match self.places.find_room().await {
-                    Some(place) => return (self.places.clone().seat(stream, place), from),
+                Ok((stream, from)) => match self.slots.acquire_slot().await {
+                    Some(slot) => return (self.slots.clone().register(stream, slot), from),
                     None => self.refuse(stream).await,
                 },
-                // The client was faster to leave.
+                // The client disconnected before it was accepted.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    tracing::warn!(%error, "a client could not be accepted");
-                    tokio::time::sleep(ACCEPT_AGAIN).await;
+                    tracing::warn!(%error, "failed to accept a client connection");
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
@@ -181,178 +182,182 @@ impl Listener for Port {
     }
 }
 
-/// Answers whatever the client asks, once it has begun to ask: an answer before that would belong to no request.
-async fn say_no_room(mut stream: TcpStream, message: String) -> io::Result<()> {
+/// Sends a 503 response once the client has begun its request. An earlier response would not belong to any request.
+async fn send_overloaded(mut stream: TcpStream, message: String) -> io::Result<()> {
     let mut ignored = [0; 4_096];
     if stream.read(&mut ignored).await? == 0 {
         return Ok(());
     }
     let body = serde_json::to_string(&ApiError::new("overloaded", true, message))?;
     let length = body.len();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nconnection: close\r\n\
          content-length: {length}\r\n\r\n{body}"
     );
-    stream.write_all(answer.as_bytes()).await?;
+    stream.write_all(response.as_bytes()).await?;
     stream.shutdown().await?;
-    // What is left unread when a connection is closed destroys the answer on its way.
+    // Drain the request: closing a socket with unread data resets it and can discard the response.
     while stream.read(&mut ignored).await? > 0 {}
     Ok(())
 }
 
-impl Places {
+impl Slots {
     pub fn taken(&self) -> usize {
         self.limit - self.free.available_permits()
     }
 
     #[cfg(test)]
-    pub fn is_anybody_idle(&self) -> bool {
+    pub fn has_idle_connection(&self) -> bool {
         let taken = self.taken.lock();
-        let mut places = taken.connections.values();
-        places.any(|place| place.line.waits_since().is_some())
+        let mut slots = taken.connections.values();
+        slots.any(|slot| slot.activity.waits_since().is_some())
     }
 
-    async fn find_room(&self) -> Option<OwnedSemaphorePermit> {
+    async fn acquire_slot(&self) -> Option<OwnedSemaphorePermit> {
         match self.free.clone().try_acquire_owned() {
-            Ok(place) => Some(place),
-            Err(_) if self.make_room() => {
-                let freed = timeout(GOING, self.free.clone().acquire_owned()).await;
+            Ok(slot) => Some(slot),
+            Err(_) if self.evict_idle() => {
+                let freed = timeout(EVICTION_TIMEOUT, self.free.clone().acquire_owned()).await;
                 freed.ok()?.ok()
             }
             Err(_) => None,
         }
     }
 
-    fn seat(self: Arc<Self>, stream: TcpStream, place: OwnedSemaphorePermit) -> ClientConnection {
-        // Without it, answers wait for acknowledgements; with an error, they merely do.
+    fn register(
+        self: Arc<Self>,
+        stream: TcpStream,
+        slot: OwnedSemaphorePermit,
+    ) -> ClientConnection {
+        // Disable Nagle's algorithm. If this fails, responses are only slower.
         let _ = stream.set_nodelay(true);
         let (sender, stay) = oneshot::channel();
-        let line = Line {
-            state: Arc::new(Mutex::new(Waits::Idle(Instant::now()))),
-            patience: self.patience,
+        let activity = Activity {
+            state: Arc::new(Mutex::new(Phase::Idle(Instant::now()))),
+            timeouts: self.timeouts,
         };
         let mut taken = self.taken.lock();
         taken.next += 1;
         let number = taken.next;
         let open = Open {
-            line: line.clone(),
+            activity: activity.clone(),
             stay: Some(sender),
         };
         taken.connections.insert(number, open);
         drop(taken);
         ClientConnection {
             stream,
-            line,
+            activity,
             stay: Some(stay),
-            alarm: Box::pin(tokio::time::sleep(self.patience.idle)),
+            timer: Box::pin(tokio::time::sleep(self.timeouts.idle)),
             stalled: None,
             number,
-            places: self,
-            _place: place,
+            slots: self,
+            _slot: slot,
         }
     }
 
-    /// Tells the connection that has waited longest for its client to go; false if none has waited for long.
-    fn make_room(&self) -> bool {
+    /// Evicts the connection that has waited longest for its client. Returns false if none has waited long enough.
+    fn evict_idle(&self) -> bool {
         let mut taken = self.taken.lock();
         let now = Instant::now();
-        let waiting = taken.connections.values_mut().filter_map(|place| {
-            let since = place.line.waits_since()?;
-            let long = place.stay.is_some() && now.duration_since(since) >= self.patience.least;
-            long.then_some((since, place))
+        let waiting = taken.connections.values_mut().filter_map(|slot| {
+            let since = slot.activity.waits_since()?;
+            let long = slot.stay.is_some() && now.duration_since(since) >= self.timeouts.min_idle;
+            long.then_some((since, slot))
         });
         let longest = waiting.min_by_key(|(since, _)| *since);
-        let Some((_, place)) = longest else {
+        let Some((_, slot)) = longest else {
             return false;
         };
-        place.stay = None;
+        slot.stay = None;
         self.displaced.fetch_add(1, Ordering::Relaxed);
         true
     }
 }
 
-impl Line {
-    /// A request has arrived; the connection waits for nobody until the value is dropped.
-    pub fn work(&self) -> Working {
-        *self.state.lock() = Waits::Busy;
-        Working(self.clone())
+impl Activity {
+    /// Marks the connection as busy until the returned guard is dropped.
+    pub fn work(&self) -> BusyGuard {
+        *self.state.lock() = Phase::Busy;
+        BusyGuard(self.clone())
     }
 
-    /// Bytes arrived.
-    fn heard(&self) {
+    /// Records that bytes have arrived.
+    fn on_read(&self) {
         let mut state = self.state.lock();
-        if let Waits::Idle(_) = *state {
-            *state = Waits::Head(Instant::now());
+        if let Phase::Idle(_) = *state {
+            *state = Phase::Head(Instant::now());
         }
     }
 
-    /// Bytes are sent: what had arrived was a request.
-    fn answers(&self) {
+    /// Records that a response is being sent, so the bytes received were a complete request.
+    fn on_write(&self) {
         let mut state = self.state.lock();
-        if let Waits::Head(_) = *state {
-            *state = Waits::Idle(Instant::now());
+        if let Phase::Head(_) = *state {
+            *state = Phase::Idle(Instant::now());
         }
     }
 
     fn waits_since(&self) -> Option<Instant> {
         match *self.state.lock() {
-            Waits::Idle(since) | Waits::Head(since) => Some(since),
-            Waits::Busy => None,
+            Phase::Idle(since) | Phase::Head(since) => Some(since),
+            Phase::Busy => None,
         }
     }
 
-    /// Until when the client may let it wait.
+    /// Returns the deadline for the client's next action, or `None` while the connection is busy.
     fn waits_until(&self) -> Option<Instant> {
         match *self.state.lock() {
-            Waits::Idle(since) => Some(since + self.patience.idle),
-            Waits::Head(since) => Some(since + self.patience.head),
-            Waits::Busy => None,
+            Phase::Idle(since) => Some(since + self.timeouts.idle),
+            Phase::Head(since) => Some(since + self.timeouts.head),
+            Phase::Busy => None,
         }
     }
 }
 
-/// A request is worked on.
-pub struct Working(Line);
+/// A guard that marks a connection as busy.
+pub struct BusyGuard(Activity);
 
-impl Drop for Working {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
-        *self.0.state.lock() = Waits::Idle(Instant::now());
+        *self.0.state.lock() = Phase::Idle(Instant::now());
     }
 }
 
-impl Connected<IncomingStream<'_, Port>> for Line {
-    fn connect_info(stream: IncomingStream<'_, Port>) -> Self {
-        stream.io().line.clone()
+impl Connected<IncomingStream<'_, ClientListener>> for Activity {
+    fn connect_info(stream: IncomingStream<'_, ClientListener>) -> Self {
+        stream.io().activity.clone()
     }
 }
 
 impl ClientConnection {
-    /// Ready when this moment has passed; wakes the task then.
+    /// Returns `Ready` once `end` has passed, and otherwise schedules a wakeup for it.
     fn poll_passed(&mut self, cx: &mut Context<'_>, end: Instant) -> Poll<()> {
-        if self.alarm.deadline() > end {
-            self.alarm.as_mut().reset(end);
+        if self.timer.deadline() > end {
+            self.timer.as_mut().reset(end);
         }
         loop {
-            ready!(self.alarm.as_mut().poll(cx));
+            ready!(self.timer.as_mut().poll(cx));
             if Instant::now() >= end {
                 return Poll::Ready(());
             }
-            self.alarm.as_mut().reset(end);
+            self.timer.as_mut().reset(end);
         }
     }
 
-    /// Ready when the client has let the connection wait for too long, or it was told to make room.
-    fn poll_patience(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    /// Returns `Ready` once the connection has timed out or been evicted.
+    fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let stay = self.stay.as_mut();
         if stay.is_none_or(|stay| Pin::new(stay).poll(cx).is_ready()) {
             self.stay = None;
         }
-        match self.line.waits_until() {
+        match self.activity.waits_until() {
             Some(_) if self.stay.is_none() => Poll::Ready(()),
             Some(end) => self.poll_passed(cx, end),
             None => {
-                // Nobody reads again before the request is done, and then only when woken. So the alarm stays on.
-                let later = Instant::now() + self.line.patience.idle;
+                // After the request, the connection is read again only if the task is woken, so keep the timer armed.
+                let later = Instant::now() + self.activity.timeouts.idle;
                 self.poll_passed(cx, later)
             }
         }
@@ -361,7 +366,7 @@ impl ClientConnection {
 
 impl Drop for ClientConnection {
     fn drop(&mut self) {
-        self.places.taken.lock().connections.remove(&self.number);
+        self.slots.taken.lock().connections.remove(&self.number);
     }
 }
 
@@ -375,13 +380,13 @@ impl AsyncRead for ClientConnection {
         let before = buffer.filled().len();
         match Pin::new(&mut this.stream).poll_read(cx, buffer) {
             Poll::Pending => {
-                ready!(this.poll_patience(cx));
-                // As if the client had closed it.
+                ready!(this.poll_timeout(cx));
+                // Report end of stream, as if the client had closed the connection.
                 Poll::Ready(Ok(()))
             }
             done => {
                 if buffer.filled().len() > before {
-                    this.line.heard();
+                    this.activity.on_read();
                 }
                 done
             }
@@ -404,15 +409,15 @@ impl AsyncWrite for ClientConnection {
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        this.line.answers();
+        this.activity.on_write();
         let taken = Pin::new(&mut this.stream).poll_write_vectored(cx, bytes);
         if taken.is_ready() {
             this.stalled = None;
             return taken;
         }
-        // The client may take nothing of an answer for so long.
+        // Time out if the client stops reading the response.
         let since = *this.stalled.get_or_insert_with(Instant::now);
-        ready!(this.poll_passed(cx, since + this.line.patience.answer));
+        ready!(this.poll_passed(cx, since + this.activity.timeouts.response));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 

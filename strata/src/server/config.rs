@@ -1,4 +1,4 @@
-//! Settings of a server, as the command line gives them.
+//! Server configuration, and parsers for its command-line values.
 
 use crate::checkpoint::chain::Mode;
 use crate::checkpoint::{Keep, Policy};
@@ -14,33 +14,33 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Real time of one tick of the replica.
+/// Duration of one replica tick.
 pub const TICK: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug)]
 pub struct Config {
     pub id: ServerId,
     pub data: PathBuf,
-    /// How the keys are divided into shards; the same on all servers.
+    /// How keys are partitioned into shards. Must be the same on all servers.
     pub layout: Layout,
     pub client_listen: SocketAddr,
     pub peer_listen: SocketAddr,
-    /// Where the other servers are reached, by id; may contain this one.
+    /// Peer addresses by server ID. May include this server.
     pub peers: BTreeMap<ServerId, String>,
     pub sync: SyncPolicy,
     pub checkpoint: Trigger,
     pub mode: Mode,
     pub capture: CaptureBy,
     pub keep: Keep,
-    /// Bytes per second.
+    /// Checkpoint write rate in bytes per second.
     pub checkpoint_rate: u64,
-    /// Whether a checkpoint may be faster as long as nobody writes.
+    /// Whether a checkpoint may exceed that rate while the log is idle.
     pub checkpoint_uses_quiet_disk: bool,
     pub retention: Retention,
     pub archive: bool,
-    /// Where everything is archived that a lost cluster needs; `None`: nowhere.
+    /// The archive from which a lost cluster can be restored, if any.
     pub archive_to: Option<crate::archive::Settings>,
-    /// Between two global snapshots, where there are several shards and an archive.
+    /// Interval between global snapshots, if there are several shards and an archive.
     pub snapshot_every: Duration,
     pub backlog_bytes: u64,
     pub heartbeat: Duration,
@@ -51,36 +51,37 @@ pub struct Config {
     pub segment_bytes: u64,
     pub segment_age: Option<Duration>,
     pub transfer: TransferLimits,
-    /// Threads that load checkpoints and decode the log.
+    /// Number of threads that load checkpoints and decode the log.
     pub threads: usize,
-    /// Serve before all of the state is loaded.
+    /// Whether to start serving before the whole state is loaded.
     pub load_later: bool,
-    /// Of the state, so many bytes are to be in memory; `None`: all.
+    /// Maximum bytes of state to keep in memory, or `None` for no limit.
     pub memory: Option<u64>,
     pub exit_with_stdin: bool,
-    /// Belongs to no cluster yet, and waits to be added to one.
+    /// Whether the server starts outside any cluster and waits to be added to one.
     pub join: bool,
 }
 
-/// How images travel to followers.
+/// Limits for sending snapshots to followers.
 #[derive(Clone, Copy, Debug)]
 pub struct TransferLimits {
     pub chunk_bytes: u64,
     pub window_bytes: u64,
     pub bytes_per_s: Option<u64>,
     pub delta: bool,
-    /// Bytes of the log kept for an image under way.
+    /// Maximum bytes of log retained for a snapshot in transit.
     pub pinned_bytes: u64,
 }
 
-/// When the log is synced, and so what a power loss may cost.
+/// When the log is synced, which determines what a power loss can lose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncPolicy {
-    /// Before anything is acknowledged; one sync for all that waits (group commit).
+    /// Before every acknowledgement. All pending writes share one sync (group commit).
     Always,
-    /// In the background, this often: a power loss of a majority may cost what was acknowledged since.
+    /// In the background at this interval. If a majority loses power, writes acknowledged since the last sync may be
+    /// lost.
     Interval(Duration),
-    /// Never by the server: a power loss of a majority may cost anything since the last checkpoint.
+    /// Never. If a majority loses power, any write since the last checkpoint may be lost.
     Never,
 }
 
@@ -91,19 +92,19 @@ pub enum DiskKind {
     PowerLoss,
 }
 
-/// By how much one server's clock may run faster than another's, in percent, for `--reads lease` to be safe.
+/// Maximum difference between the servers' clock rates, in percent, for which `--reads lease` is safe.
 pub const CLOCK_DRIFT: u32 = 10;
 
 impl Config {
-    /// How long a leader's lease lasts: what a follower's patience is at least, less the drift. Ticks are coarse: the
-    /// first one after a heartbeat may come at once, the next at once after a delay, and the leader's own clock is
-    /// up to one behind.
+    /// Returns the duration of a leader's lease: the election timeout, minus clock drift, minus three ticks. The ticks
+    /// cover timer granularity: a follower's first tick may come immediately after a heartbeat, its next one
+    /// immediately after a delayed tick, and the leader's own clock may be one tick behind.
     pub fn lease(&self) -> Duration {
-        let patience = TICK * (self.election_timeout.as_millis() / TICK.as_millis()) as u32;
-        (patience * (100 - CLOCK_DRIFT) / 100).saturating_sub(3 * TICK)
+        let timeout = TICK * (self.election_timeout.as_millis() / TICK.as_millis()) as u32;
+        (timeout * (100 - CLOCK_DRIFT) / 100).saturating_sub(3 * TICK)
     }
 
-    /// Where the others reach this server, as far as it knows.
+    /// Returns this server's peer address, if it is known.
     pub fn own_address(&self) -> Option<String> {
         let listens = Some(self.peer_listen).filter(|addr| !addr.ip().is_unspecified());
         let named = self.peers.get(&self.id).cloned();
@@ -114,7 +115,8 @@ impl Config {
         self.memory.map(|bytes| bytes / self.layout.shards() as u64)
     }
 
-    /// What the replica of a shard needs of it. Shards share what there is of the log and of the network.
+    /// Returns the configuration of a shard's replica. Log, memory and network budgets are divided evenly among the
+    /// shards.
     pub fn replica(&self, shard: ShardId) -> replica::Config {
         let ticks = |span: Duration| (span.as_millis() / TICK.as_millis()).max(1) as u32;
         let seed = u64::from(std::process::id()) ^ u64::from(shard.0) << 32;
@@ -127,8 +129,8 @@ impl Config {
                 } else {
                     self.peers.keys().copied().chain([self.id]).collect()
                 },
-                // The cluster is called as its first shard is.
-                cluster: (shard.0 == 0).then(a_name),
+                // The first shard determines the cluster ID.
+                cluster: (shard.0 == 0).then(random_cluster_id),
                 election_ticks: ticks(self.election_timeout),
                 heartbeat_ticks: ticks(self.heartbeat),
                 patience_ticks: 3 * ticks(self.heartbeat),
@@ -186,8 +188,8 @@ impl Config {
     }
 }
 
-/// One that no other cluster has: the standard library's hashers are seeded by the operating system.
-fn a_name() -> ClusterId {
+/// Returns a random cluster ID. The standard library's hashers are seeded by the operating system.
+fn random_cluster_id() -> ClusterId {
     ClusterId(RandomState::new().hash_one(std::process::id()))
 }
 
@@ -216,12 +218,12 @@ pub fn peers(text: &str) -> Result<BTreeMap<ServerId, String>, String> {
             .parse()
             .ok()
             .filter(|&id| id > 0)
-            .ok_or_else(|| format!("{id:?} is no server id"))?;
+            .ok_or_else(|| format!("{id:?} is not a valid server id"))?;
         if !is_address(addr) {
             return Err(format!("{addr:?}: expected HOST:PORT"));
         }
         if peers.insert(ServerId(id), addr.to_owned()).is_some() {
-            return Err(format!("server {id} is named twice"));
+            return Err(format!("server {id} is listed twice"));
         }
     }
     Ok(peers)
@@ -236,13 +238,13 @@ pub fn is_address(text: &str) -> bool {
 /// Parses a duration with its unit: `50ms`, `2s`, `1m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     text::units::duration(text)
-        .ok_or_else(|| format!("{text:?} is no duration; write for example 50ms or 2s"))
+        .ok_or_else(|| format!("{text:?} is not a duration; use for example 50ms or 2s"))
 }
 
 /// Parses a size, in bytes or with its unit: `4096`, `64MiB`, `4KiB`.
 pub fn size(text: &str) -> Result<u64, String> {
     let bytes = text.parse().ok().or_else(|| text::units::size(text));
-    bytes.ok_or_else(|| format!("{text:?} is no size; write for example 64MiB"))
+    bytes.ok_or_else(|| format!("{text:?} is not a size; use for example 64MiB"))
 }
 
 impl FromStr for SyncPolicy {
@@ -265,7 +267,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peers_durations_sizes_and_policies_are_read_and_nonsense_is_named() {
+    fn parses_peers_durations_sizes_and_policies_and_rejects_invalid_ones() {
         assert_eq!(peers("1=a:1,2=b:2").unwrap().len(), 2);
         assert!(peers("1=a").unwrap_err().contains("HOST:PORT"));
         assert!(peers("1=a:1,1=b:1").unwrap_err().contains("twice"));

@@ -1,10 +1,10 @@
-//! The threads that step the replicas: one, or some of several shards each.
+//! The threads that drive the replicas. Each thread owns one or more shards.
 
 use super::config::TICK;
 use super::jobs::Jobs;
 use super::shared::{Shared, millis};
 use super::waiting::Reply;
-use super::{ServerError, archive, images, peers, snapshots, storage, thread};
+use super::{ServerError, archive, checkpointing, peers, snapshots, storage, thread};
 use crate::raft::Impossible;
 use crate::replica::{Admin, Effect, Input, Replica, Ticket};
 use crate::types::{Index, ShardId};
@@ -13,95 +13,95 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-/// How often the status is made new while inputs keep coming; where there are more shards, less often.
-const PUBLISH_EVERY: Duration = Duration::from_millis(5);
-const PUBLISH_AT_LEAST: Duration = Duration::from_millis(50);
-/// For another server to take over from one that stops.
-const HAND_OVER: Duration = Duration::from_millis(1_000);
-/// Of that request; no [`Reply`] has it.
-const HAND_OVER_TICKET: Ticket = 0;
-/// How often it is looked for requests whose clients have gone.
-const LOOK_FOR_ABANDONED: Duration = Duration::from_millis(100);
+/// Interval between status updates for one shard. It grows with the number of shards, up to `MAX_PUBLISH_INTERVAL`.
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_PUBLISH_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a stopping server waits for another to take over leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// The ticket of that transfer request. No [`Reply`] uses it.
+const TRANSFER_TICKET: Ticket = 0;
+/// Interval between checks for requests whose clients have disconnected.
+const ABANDONED_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-// Inputs are most of what comes: boxing them would cost each of them.
+// Most jobs are inputs, so boxing that variant would add an allocation to nearly every job.
 #[allow(clippy::large_enum_variant)]
 pub enum Job {
     Input(Input),
-    /// A request of a client or an operator, and where its answer goes.
-    Asked(Input, Reply),
-    /// Hand the leadership of all shards over, and say up to where each was applied. For a thread, not for a shard.
+    /// A client or admin request, and the channel for its response.
+    Call(Input, Reply),
+    /// Transfers leadership of all of a thread's shards and reports their applied indexes. Sent once per thread.
     Stop {
         done: Sender<(ShardId, Index)>,
     },
 }
 
-/// Where effects go.
+/// The destinations of effects.
 #[derive(Clone)]
-pub struct Doors {
+pub struct EffectSinks {
     pub peers: peers::Peers,
     pub log: storage::Storage,
-    pub images: images::Images,
+    pub checkpointing: checkpointing::CheckpointThreads,
     pub jobs: Jobs,
     pub archive: archive::ArchiveThreads,
 }
 
-/// One thread.
+/// The state of one replica thread.
 struct Core {
-    /// Its shards, in their order.
-    seats: Vec<Seat>,
-    /// Number of threads: every so manieth shard is one of this thread's.
+    /// This thread's shards, in order.
+    slots: Vec<ShardSlot>,
+    /// Total number of threads. Shards are assigned to them round-robin.
     threads: usize,
-    doors: Doors,
+    sinks: EffectSinks,
     shared: Arc<Shared>,
     started: Instant,
 }
 
-/// One shard's replica, and who waits for it.
-struct Seat {
+/// One shard's replica and its pending responses.
+struct ShardSlot {
     shard: ShardId,
     replica: Replica,
     replies: HashMap<Ticket, Reply>,
-    /// This server is about to stop, and has asked another one to lead: answered when that one does, or there is none.
-    handing_over: bool,
+    /// Whether a leadership transfer for shutdown is in progress. Cleared when it succeeds or fails.
+    transferring: bool,
     installed_before: u64,
-    /// The log says that the state proved to be broken.
-    said_broken: bool,
-    alarm: archive::Alarm,
+    /// Whether the corruption of the state has been logged.
+    logged_corruption: bool,
+    failure_logger: archive::FailureLogger,
 }
 
 /// Starts the threads, each with its queue.
 pub fn start(
     replicas: Vec<Replica>,
     queues: Vec<Receiver<(ShardId, Job)>>,
-    doors: &Doors,
+    sinks: &EffectSinks,
     shared: &Arc<Shared>,
     fatal: &Sender<Result<(), ServerError>>,
 ) -> Result<(), ServerError> {
-    let threads = doors.jobs.threads();
-    let mut seats: Vec<Vec<Seat>> = queues.iter().map(|_| Vec::new()).collect();
+    let threads = sinks.jobs.threads();
+    let mut slots: Vec<Vec<ShardSlot>> = queues.iter().map(|_| Vec::new()).collect();
     for (shard, replica) in (0..).map(ShardId).zip(replicas) {
-        seats[shard.place() % threads].push(Seat {
+        slots[shard.place() % threads].push(ShardSlot {
             shard,
             replica,
             replies: HashMap::new(),
-            handing_over: false,
+            transferring: false,
             installed_before: shared.lock(shard).install.installed_total,
-            said_broken: false,
-            alarm: archive::Alarm::default(),
+            logged_corruption: false,
+            failure_logger: archive::FailureLogger::default(),
         });
     }
-    for (queue, seats) in queues.into_iter().zip(seats) {
+    for (queue, slots) in queues.into_iter().zip(slots) {
         let mut core = Core {
-            seats,
+            slots,
             threads,
-            doors: doors.clone(),
+            sinks: sinks.clone(),
             shared: shared.clone(),
             started: Instant::now(),
         };
         let fatal = fatal.clone();
         thread("replica", move || {
             if let Err(error) = core.run(&queue) {
-                // Nobody listens only when the process is ending.
+                // The receiver is gone only if the process is exiting.
                 let _ = fatal.send(Err(error.into()));
             }
         })?;
@@ -113,184 +113,182 @@ impl Core {
     fn run(&mut self, queue: &Receiver<(ShardId, Job)>) -> Result<(), Impossible> {
         let mut next_tick = Instant::now() + TICK;
         let mut published = Instant::now();
-        let mut looked = Instant::now();
+        let mut checked = Instant::now();
         let mut stopping: Option<(Sender<(ShardId, Index)>, Instant)> = None;
-        let publish_every = (PUBLISH_EVERY * self.seats.len() as u32).min(PUBLISH_AT_LEAST);
+        let publish_every = (PUBLISH_INTERVAL * self.slots.len() as u32).min(MAX_PUBLISH_INTERVAL);
         loop {
-            let handed_over = self.seats.iter().all(|seat| !seat.handing_over);
+            let handed_over = self.slots.iter().all(|slot| !slot.transferring);
             if let Some((done, _)) =
                 stopping.take_if(|(_, until)| handed_over || Instant::now() >= *until)
             {
-                for seat in &self.seats {
-                    // Who asked may have given up.
-                    let _ = done.send((seat.shard, seat.replica.raft().applied()));
+                for slot in &self.slots {
+                    // The requester may have timed out.
+                    let _ = done.send((slot.shard, slot.replica.raft().applied()));
                 }
                 return Ok(());
             }
             let job = queue.recv_timeout(next_tick.saturating_duration_since(Instant::now()));
-            // The clock is read after a job came and told before it is done: however long this thread was
-            // held up, the replica's time is at most a tick behind the job's arrival, and a leader whose lease ran
-            // out meanwhile knows.
+            // Read the clock after receiving a job, and tick before running it. However long this thread was stalled,
+            // the replica's time is then at most one tick behind the job's arrival, so a leader notices an expired
+            // lease.
             let now = Instant::now();
             if now >= next_tick {
                 let now_ms = now.duration_since(self.started).as_millis() as u64;
-                for seat in &mut self.seats {
-                    seat.step(&self.doors, Input::Tick { now_ms })?;
+                for slot in &mut self.slots {
+                    slot.step(&self.sinks, Input::Tick { now_ms })?;
                 }
-                // A thread that was held up (paused, starved) does not make up for the ticks it missed: its
-                // followers' patience is measured in real time, its own must not run out at once.
+                // A stalled thread (paused or starved) does not catch up on missed ticks. Otherwise its own timeouts
+                // would all expire at once, before it has processed the messages that arrived in the meantime.
                 next_tick = (next_tick + TICK).max(now);
             }
             match job {
                 Ok((_, Job::Stop { done })) => {
-                    stopping = Some((done, Instant::now() + HAND_OVER));
-                    for seat in &mut self.seats {
-                        seat.hand_over(&self.doors)?;
+                    stopping = Some((done, Instant::now() + TRANSFER_TIMEOUT));
+                    for slot in &mut self.slots {
+                        slot.transfer_leadership(&self.sinks)?;
                     }
                 }
                 Ok((shard, Job::Input(input))) => {
-                    self.seats[shard.place() / self.threads].step(&self.doors, input)?;
+                    self.slots[shard.place() / self.threads].step(&self.sinks, input)?;
                 }
-                Ok((shard, Job::Asked(input, reply))) => {
-                    let seat = &mut self.seats[shard.place() / self.threads];
-                    seat.replies.insert(reply.ticket, reply);
-                    seat.step(&self.doors, input)?;
+                Ok((shard, Job::Call(input, reply))) => {
+                    let slot = &mut self.slots[shard.place() / self.threads];
+                    slot.replies.insert(reply.ticket, reply);
+                    slot.step(&self.sinks, input)?;
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
             }
             if published.elapsed() >= publish_every {
                 published = Instant::now();
-                for seat in &mut self.seats {
-                    seat.publish(&self.shared, self.started);
+                for slot in &mut self.slots {
+                    slot.publish(&self.shared, self.started);
                 }
             }
-            if looked.elapsed() >= LOOK_FOR_ABANDONED {
-                looked = Instant::now();
-                for seat in &mut self.seats {
-                    seat.forget_abandoned(&self.doors)?;
+            if checked.elapsed() >= ABANDONED_CHECK_INTERVAL {
+                checked = Instant::now();
+                for slot in &mut self.slots {
+                    slot.forget_abandoned(&self.sinks)?;
                 }
             }
         }
     }
 }
 
-impl Seat {
-    /// The others need not notice first that this server has gone.
-    fn hand_over(&mut self, doors: &Doors) -> Result<(), Impossible> {
-        self.handing_over = true;
+impl ShardSlot {
+    /// Transfers leadership before shutdown, so that the other servers need not detect the failure first.
+    fn transfer_leadership(&mut self, sinks: &EffectSinks) -> Result<(), Impossible> {
+        self.transferring = true;
         let order = Input::Admin {
-            ticket: HAND_OVER_TICKET,
+            ticket: TRANSFER_TICKET,
             request: Admin::Transfer(None),
-            timeout_ms: HAND_OVER.as_millis() as u64,
+            timeout_ms: TRANSFER_TIMEOUT.as_millis() as u64,
         };
-        self.step(doors, order)
+        self.step(sinks, order)
     }
 
-    /// Nobody waits for the answers of clients that have gone, and nothing is kept for them.
-    fn forget_abandoned(&mut self, doors: &Doors) -> Result<(), Impossible> {
+    /// Drops the requests of clients that have disconnected.
+    fn forget_abandoned(&mut self, sinks: &EffectSinks) -> Result<(), Impossible> {
         let abandoned = self
             .replies
             .extract_if(|_, reply| reply.is_abandoned())
             .map(|(ticket, _)| ticket);
         let tickets: BTreeSet<Ticket> = abandoned.collect();
-        match tickets.is_empty() {
-            true => Ok(()),
-            false => self.step(doors, Input::Abandoned { tickets }),
+        if tickets.is_empty() {
+            Ok(())
+        } else {
+            self.step(sinks, Input::Abandoned { tickets })
         }
     }
 
-    fn step(&mut self, doors: &Doors, input: Input) -> Result<(), Impossible> {
+    fn step(&mut self, sinks: &EffectSinks, input: Input) -> Result<(), Impossible> {
         if let Input::InstallFailed { meta, why } = &input {
-            tracing::warn!(
-                index = meta.index,
-                why,
-                "the image from the leader was refused"
-            );
+            tracing::warn!(index = meta.index, why, "rejected the leader's snapshot");
         }
         let effects = self.replica.step(input)?;
-        self.say_if_broken();
-        self.carry_out(doors, effects);
+        self.log_corruption();
+        self.execute(sinks, effects);
         let began = Instant::now();
         let effects = self.replica.checkpoint_if_due();
         if !effects.is_empty() {
             let captured = began.elapsed();
-            let waits = self.carry_out(doors, effects);
+            let waits = self.execute(sinks, effects);
             let pause = if waits { began.elapsed() } else { captured };
             self.replica.paused(pause.as_secs_f64() * 1e6);
         }
         let behind = self.replica.checkpoints_fall_behind();
-        doors.images.hurry(self.shard, behind);
+        sinks.checkpointing.hurry(self.shard, behind);
         Ok(())
     }
 
-    fn say_if_broken(&mut self) {
+    fn log_corruption(&mut self) {
         let shard = self.shard.0;
-        match (self.replica.broken(), self.said_broken) {
+        match (self.replica.broken(), self.logged_corruption) {
             (Some(what), false) => tracing::error!(
                 shard,
                 what,
-                "a part of the state is broken; this server gets it from another one"
+                "a part of the state is corrupt; fetching it from another server"
             ),
-            (None, true) => tracing::info!(shard, "the state is whole again"),
+            (None, true) => tracing::info!(shard, "the state has been repaired"),
             _ => return,
         }
-        self.said_broken = !self.said_broken;
+        self.logged_corruption = !self.logged_corruption;
     }
 
-    /// Returns whether one of them had to be waited for.
-    fn carry_out(&mut self, doors: &Doors, effects: Vec<Effect>) -> bool {
+    /// Executes effects. Returns whether it had to block on one of them.
+    fn execute(&mut self, sinks: &EffectSinks, effects: Vec<Effect>) -> bool {
         let (shard, mut waited) = (self.shard, false);
         let ours = self.replica.standing();
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => doors.peers.send(shard, ours, to, message),
+                Effect::Send { to, message } => sinks.peers.send(shard, ours, to, message),
                 Effect::Refused { server, standing } => tracing::error!(
                     shard = shard.0,
-                    "refused {server}: its folder is of {standing}, this server's of {ours}. Stop the servers whose data you don't \
-                     want, and start them on empty folders with --join"
+                    "refused {server}: its data directory has {standing}, but this server's has {ours}. Stop the servers whose data you don't \
+                     want, and start them on empty directories with --join"
                 ),
-                Effect::Peers { keep, addresses } => doors.peers.keep(shard, keep, addresses),
+                Effect::Peers { keep, addresses } => sinks.peers.keep(shard, keep, addresses),
                 Effect::ToShard { shard, input } => {
-                    // The process is ending if nobody takes it.
-                    let _ = doors.jobs.input(shard, *input);
+                    // This fails only if the process is exiting.
+                    let _ = sinks.jobs.input(shard, *input);
                 }
                 Effect::Named(cluster) => {
-                    doors.peers.name(cluster);
-                    let _ = doors.jobs.to_all(|| Input::Named(cluster));
+                    sinks.peers.name(cluster);
+                    let _ = sinks.jobs.to_all(|| Input::Named(cluster));
                 }
                 Effect::Snapshot(number) => {
-                    let _ = doors.jobs.to_all(|| Input::Snapshot(number));
+                    let _ = sinks.jobs.to_all(|| Input::Snapshot(number));
                 }
                 Effect::BeginSnapshot { after } => {
-                    let _ = snapshots::begin(&doors.jobs, after);
+                    let _ = snapshots::begin(&sinks.jobs, after);
                 }
-                Effect::Store(_) | Effect::TruncateLog { .. } => doors.log.write(shard, effect),
+                Effect::Store(_) | Effect::TruncateLog { .. } => sinks.log.write(shard, effect),
                 Effect::Answer { ticket, result } => {
-                    self.handing_over &= ticket != HAND_OVER_TICKET;
+                    self.transferring &= ticket != TRANSFER_TICKET;
                     if let Some(reply) = self.replies.remove(&ticket) {
                         reply.send(result);
                     }
                 }
                 Effect::WriteCheckpoint { .. } | Effect::Stage(_) | Effect::Install { .. } => {
                     if let Effect::Install { meta, .. } = &effect {
-                        tracing::info!(index = meta.index, "installing an image from the leader");
+                        tracing::info!(index = meta.index, "installing a snapshot from the leader");
                     }
-                    waited |= doors.images.write(shard, effect);
+                    waited |= sinks.checkpointing.write(shard, effect);
                 }
                 Effect::HoldCapture { .. } | Effect::KeepCaptures(_) | Effect::ReadChunk(_) => {
-                    doors.images.read(shard, effect)
+                    sinks.checkpointing.read(shard, effect)
                 }
-                Effect::Archive(order) => doors.archive.carry_out(shard, order),
+                Effect::Archive(order) => sinks.archive.submit(shard, order),
             }
         }
         waited
     }
 
-    /// Shows what the replica says, with what only the program knows.
+    /// Publishes the replica's status, together with the fields that only the server knows.
     fn publish(&mut self, shared: &Shared, started: Instant) {
         let mut status = self.replica.status();
-        self.alarm.tell(self.shard, &status.archive, Instant::now());
+        self.failure_logger
+            .report(self.shard, &status.archive, Instant::now());
         status.install.installed_total += self.installed_before;
         let mut shown = shared.lock(self.shard);
         status.recovery = std::mem::take(&mut shown.recovery);

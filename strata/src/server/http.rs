@@ -1,13 +1,13 @@
 //! The HTTP interface of [`crate::api`].
 
 use super::admin;
-use super::clients::{Line, Places, Port, Working};
+use super::clients::{Activity, BusyGuard, ClientListener, Slots};
 use super::core::Job;
 use super::jobs::Jobs;
 use super::metrics::metrics;
 use super::route;
 use super::shared::Shared;
-use super::waiting::{Reply, Turn, Waiting};
+use super::waiting::{Permit, Reply, Waiting};
 use crate::api::limits::{self, MAX_BODY};
 use crate::api::{Answer, ApiError, OpName, Request, RequestError, Status};
 use crate::replica::{Input, Ticket};
@@ -24,52 +24,52 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 #[derive(Clone)]
-pub(super) struct Door {
+pub(super) struct AppState {
     pub shared: Arc<Shared>,
     pub jobs: Jobs,
     pub layout: Arc<Layout>,
     pub waiting: Waiting,
-    pub places: Arc<Places>,
+    pub slots: Arc<Slots>,
 }
 
-impl Door {
-    pub fn must_be_ready(&self) -> Result<(), ApiError> {
-        match self.shared.is_ready() {
-            true => Ok(()),
-            false => {
-                let message = "the server is still loading its state";
-                Err(ApiError::new("not-ready", true, message))
-            }
+impl AppState {
+    pub fn ensure_ready(&self) -> Result<(), ApiError> {
+        if self.shared.is_ready() {
+            Ok(())
+        } else {
+            let message = "the server is still loading its state";
+            Err(ApiError::new("not-ready", true, message))
         }
     }
 
-    /// Has a shard's replica do something. It answers by a deadline of its own; `patience` is for one that can't.
-    pub async fn ask(
+    /// Sends a request to a shard's replica and waits for the response. The replica enforces its own deadline;
+    /// `max_wait` applies if it is stuck.
+    pub async fn call(
         &self,
         shard: ShardId,
-        turn: Option<Turn>,
-        patience: Duration,
+        permit: Option<Permit>,
+        max_wait: Duration,
         input: impl FnOnce(Ticket) -> Input,
     ) -> Result<Answer, ApiError> {
-        let (reply, answered) = Reply::new(turn);
-        let job = Job::Asked(input(reply.ticket), reply);
-        let answer = match self.jobs.send(shard, job) {
-            Ok(()) => timeout(patience, answered).await.ok(),
+        let (reply, response_rx) = Reply::new(permit);
+        let job = Job::Call(input(reply.ticket), reply);
+        let result = match self.jobs.send(shard, job) {
+            Ok(()) => timeout(max_wait, response_rx).await.ok(),
             Err(_) => None,
         };
         let message = "the server is stopping or stuck; the request may take effect";
         let no_answer = || ApiError::new("no-answer", false, message);
-        answer.and_then(Result::ok).ok_or_else(no_answer)?
+        result.and_then(Result::ok).ok_or_else(no_answer)?
     }
 }
 
-pub async fn serve(port: Port, shared: Arc<Shared>, jobs: Jobs, layout: Arc<Layout>) {
-    let door = Door {
+pub async fn serve(port: ClientListener, shared: Arc<Shared>, jobs: Jobs, layout: Arc<Layout>) {
+    let app = AppState {
         shared,
         jobs,
         layout,
         waiting: Waiting::default(),
-        places: port.places.clone(),
+        slots: port.slots.clone(),
     };
     let router = Router::new()
         .route("/v1/kv", requests(Request::read))
@@ -90,36 +90,39 @@ pub async fn serve(port: Port, shared: Arc<Shared>, jobs: Jobs, layout: Arc<Layo
         .route("/admin/snapshot", post(admin::snapshot))
         .route("/admin/durable", post(admin::durable))
         .layer(DefaultBodyLimit::max(MAX_BODY))
-        .with_state(door)
-        .into_make_service_with_connect_info::<Line>();
+        .with_state(app)
+        .into_make_service_with_connect_info::<Activity>();
     if let Err(error) = axum::serve(port, router).await {
         tracing::error!(%error, "the client port is closed");
     }
 }
 
-/// The newest global snapshot that an answer may know of. A client that hands it on with its next request never finds, after a
-/// restore, what it wrote later without what it wrote before.
+/// The header with the newest global snapshot that a response may reflect. If a client passes it with its next request,
+/// a restore never keeps that client's later write without its earlier one.
 const SNAPSHOT: HeaderName = HeaderName::from_static("strata-snapshot");
 
-/// The body of a request, all of it. Its connection waits for nobody as long as this value lives.
+/// A complete request body. The connection counts as busy while this value exists.
 pub(super) struct Body {
     pub bytes: Bytes,
     /// The header [`SNAPSHOT`].
     seen: Option<HeaderValue>,
-    _working: Option<Working>,
+    _working: Option<BusyGuard>,
 }
 
 impl<S: Send + Sync> FromRequest<S> for Body {
     type Rejection = Response;
 
     async fn from_request(request: axum::extract::Request, state: &S) -> Result<Self, Response> {
-        let line = request.extensions().get::<ConnectInfo<Line>>();
-        let line = line.map(|ConnectInfo(line)| line.clone());
-        let patience = line.as_ref().map(|line| line.patience).unwrap_or_default();
-        let working = line.map(|line| line.work());
+        let activity = request.extensions().get::<ConnectInfo<Activity>>();
+        let activity = activity.map(|ConnectInfo(activity)| activity.clone());
+        let timeouts = activity
+            .as_ref()
+            .map(|activity| activity.timeouts)
+            .unwrap_or_default();
+        let working = activity.map(|activity| activity.work());
         let seen = request.headers().get(SNAPSHOT).cloned();
         let (status, error) =
-            match timeout(patience.body, Bytes::from_request(request, state)).await {
+            match timeout(timeouts.body, Bytes::from_request(request, state)).await {
                 Ok(Ok(bytes)) => {
                     return Ok(Self {
                         bytes,
@@ -136,20 +139,20 @@ impl<S: Send + Sync> FromRequest<S> for Body {
                     (StatusCode::BAD_REQUEST, bad_request(message))
                 }
                 Err(_) => {
-                    let message = format!("the body did not arrive within {:?}", patience.body);
+                    let message = format!("the body did not arrive within {:?}", timeouts.body);
                     (StatusCode::REQUEST_TIMEOUT, bad_request(message))
                 }
             };
-        // What comes after a body that was not read to its end can't be told from it.
+        // The rest of an unread body cannot be distinguished from the next request.
         let close = [(header::CONNECTION, "close")];
         Err((status, close, Json(error)).into_response())
     }
 }
 
-/// Takes requests that are read so.
-fn requests(read: fn(&[u8]) -> Result<Request, RequestError>) -> MethodRouter<Door> {
+/// Returns a handler for requests that are parsed with `read`.
+fn requests(read: fn(&[u8]) -> Result<Request, RequestError>) -> MethodRouter<AppState> {
     post(
-        move |State(door): State<Door>, body: Body| async move { answer(&door, &body, read).await },
+        move |State(app): State<AppState>, body: Body| async move { respond(&app, &body, read).await },
     )
 }
 
@@ -158,35 +161,35 @@ fn read_registration(body: &[u8]) -> Result<Request, RequestError> {
     Request::read_as(OpName::Register, body)
 }
 
-async fn answer(
-    door: &Door,
+async fn respond(
+    app: &AppState,
     body: &Body,
     read: fn(&[u8]) -> Result<Request, RequestError>,
 ) -> Result<Response, ApiError> {
     let request = read(&body.bytes).map_err(bad_request)?;
     limits::check(&request.op)
         .map_err(|error| ApiError::new("too-large", true, error.to_string()))?;
-    door.must_be_ready()?;
+    app.ensure_ready()?;
     let seen: u64 = match &body.seen {
         None => 0,
         Some(seen) => {
             let number = seen.to_str().ok().and_then(|seen| seen.parse().ok());
-            let expected = "expected the number that an answer had";
+            let expected = "expected the number from an earlier response";
             number.ok_or_else(|| bad_request(format!("header {SNAPSHOT}: {expected}")))?
         }
     };
     let overloaded = || ApiError::new("overloaded", true, "too many requests are waiting");
-    let turn = door.waiting.begin().ok_or_else(overloaded)?;
-    let answer = route::ask(door, turn, seen, request).await?;
-    let header = (answer.snapshot > 0).then(|| [(SNAPSHOT, answer.snapshot.to_string())]);
-    Ok((header, Json(answer)).into_response())
+    let permit = app.waiting.begin().ok_or_else(overloaded)?;
+    let result = route::call(app, permit, seen, request).await?;
+    let header = (result.snapshot > 0).then(|| [(SNAPSHOT, result.snapshot.to_string())]);
+    Ok((header, Json(result)).into_response())
 }
 
 pub(super) fn bad_request(why: impl ToString) -> ApiError {
     ApiError::new("bad-request", true, why.to_string())
 }
 
-/// Tells what can be asked again elsewhere or later.
+/// Maps an error to a status code that shows whether the request can be retried, later or on another server.
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = match self.code.as_str() {
@@ -202,12 +205,12 @@ impl IntoResponse for ApiError {
     }
 }
 
-async fn status(State(door): State<Door>) -> Json<Status> {
-    Json(door.shared.status())
+async fn status(State(app): State<AppState>) -> Json<Status> {
+    Json(app.shared.status())
 }
 
-async fn checkpoint(State(door): State<Door>) -> StatusCode {
-    match door.jobs.to_all(|| Input::Checkpoint) {
+async fn checkpoint(State(app): State<AppState>) -> StatusCode {
+    match app.jobs.to_all(|| Input::Checkpoint) {
         Ok(()) => StatusCode::ACCEPTED,
         Err(_) => StatusCode::SERVICE_UNAVAILABLE,
     }

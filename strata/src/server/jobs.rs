@@ -1,4 +1,4 @@
-//! The way to the threads that step the replicas. Each thread has some of the shards.
+//! The job queues of the replica threads. Each thread owns a subset of the shards.
 
 use super::core::Job;
 use crate::replica::Input;
@@ -6,19 +6,19 @@ use crate::types::ShardId;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-/// Hands jobs to them.
+/// Sends jobs to the replica threads.
 #[derive(Clone)]
 pub struct Jobs {
     threads: Arc<[Sender<(ShardId, Job)>]>,
     shards: usize,
 }
 
-/// The replicas take no more: the process is ending.
+/// The error returned when the replica threads have stopped because the process is exiting.
 #[derive(Debug)]
-pub struct Ended;
+pub struct Stopped;
 
 impl Jobs {
-    /// For so many shards on so many threads; the queue of each thread.
+    /// Creates the queues for `shards` shards on up to `threads` threads, and returns each thread's receiver.
     pub fn new(shards: usize, threads: usize) -> (Self, Vec<Receiver<(ShardId, Job)>>) {
         let (threads, queues): (Vec<_>, Vec<_>) =
             (0..threads.clamp(1, shards)).map(|_| channel()).unzip();
@@ -34,24 +34,24 @@ impl Jobs {
         shard.place() < self.shards
     }
 
-    pub fn send(&self, shard: ShardId, job: Job) -> Result<(), Ended> {
+    pub fn send(&self, shard: ShardId, job: Job) -> Result<(), Stopped> {
         let thread = &self.threads[shard.place() % self.threads.len()];
-        thread.send((shard, job)).map_err(|_| Ended)
+        thread.send((shard, job)).map_err(|_| Stopped)
     }
 
-    pub fn input(&self, shard: ShardId, input: Input) -> Result<(), Ended> {
+    pub fn input(&self, shard: ShardId, input: Input) -> Result<(), Stopped> {
         self.send(shard, Job::Input(input))
     }
 
-    /// To every shard.
-    pub fn to_all(&self, input: impl Fn() -> Input) -> Result<(), Ended> {
+    /// Sends an input to every shard.
+    pub fn to_all(&self, input: impl Fn() -> Input) -> Result<(), Stopped> {
         let mut shards = (0..self.shards as u16).map(ShardId);
         shards.try_for_each(|shard| self.input(shard, input()))
     }
 
-    /// To every thread.
-    pub fn to_threads(&self, job: impl Fn() -> Job) -> Result<(), Ended> {
+    /// Sends a job to every thread.
+    pub fn to_threads(&self, job: impl Fn() -> Job) -> Result<(), Stopped> {
         let mut threads = self.threads.iter();
-        threads.try_for_each(|thread| thread.send((ShardId(0), job())).map_err(|_| Ended))
+        threads.try_for_each(|thread| thread.send((ShardId(0), job())).map_err(|_| Stopped))
     }
 }

@@ -1,4 +1,4 @@
-//! Threads that load the parts of the state which nobody has asked for yet.
+//! Background threads that load the parts of the state that have not been accessed yet.
 
 use super::shared::{Shared, millis};
 use super::{ServerError, thread};
@@ -7,7 +7,8 @@ use crate::types::ShardId;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// They end when all is loaded. A part that can't be is met by the replica, which looks at its state with every step.
+/// Starts the threads, which exit when everything is loaded. If a part cannot be loaded, the replica notices on its
+/// next step.
 pub fn start(
     rests: Vec<(ShardId, Rest)>,
     threads: usize,
@@ -23,7 +24,7 @@ pub fn start(
         thread("load", move || {
             for (shard, rest) in rests.iter() {
                 while rest.load_next() {}
-                // The last part may still be with another thread: then that one says it.
+                // If another thread is still loading the last part, that thread records the time.
                 if rest.is_loaded() {
                     let recovery = &mut shared.lock(*shard).recovery;
                     recovery.loaded_ms.get_or_insert(millis(began));

@@ -1,18 +1,20 @@
-//! The program around a [`crate::replica::Replica`]: threads, sockets and the disk.
+//! The server around a [`crate::replica::Replica`]: threads, sockets and disk I/O.
 //!
-//! One thread steps the replica, or some of several shards each ([`core`]); one writes the log, many batches to one sync ([`storage`]); one writes,
-//! reads and installs images ([`images`]). Peers ([`peers`]) and clients ([`http`]) are served on a small tokio
-//! runtime, as many as [`open_files`] leaves room for ([`clients`]). `/status` answers from the start on, while the state is still being loaded.
+//! Replica threads each drive one or more shards ([`core`]). One thread writes the log with group commit ([`storage`]),
+//! and others write checkpoints and read and install snapshots ([`checkpointing`]). Peers ([`peers`]) and clients
+//! ([`http`], [`clients`]) are served on a small tokio runtime, within the limits that [`open_files`] sets. `/status`
+//! is available from startup, while the state is still being loaded.
 //!
-//! An impossible state or a failing disk ends the process: a server that can't trust itself must not vote.
+//! An impossible state or a disk failure terminates the process, because a server that cannot trust its own state must
+//! not vote.
 
 mod admin;
 mod archive;
+mod checkpointing;
 mod clients;
 pub mod config;
 mod core;
 mod http;
-mod images;
 mod jobs;
 mod loading;
 mod metrics;
@@ -45,8 +47,8 @@ use std::sync::mpsc;
 use std::time::Instant;
 use tokio::net::TcpListener;
 
-/// For a server that was told to stop.
-const STOPPING: std::time::Duration = std::time::Duration::from_secs(2);
+/// Time limit for a graceful shutdown.
+const SHUTDOWN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Why a server could not start or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +58,7 @@ pub enum ServerError {
         what: String,
         source: std::io::Error,
     },
-    #[error("data folder {dir}: {source}")]
+    #[error("data directory {dir}: {source}")]
     Store {
         dir: String,
         source: store::StoreError,
@@ -74,7 +76,7 @@ impl ServerError {
     }
 }
 
-/// Starts a thread, which ends only with the process or by itself.
+/// Spawns a named, detached thread.
 fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), ServerError> {
     let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run);
     thread
@@ -82,9 +84,9 @@ fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), ServerE
         .map_err(ServerError::io(format!("{name} thread")))
 }
 
-/// Runs a server until it is told to stop (SIGTERM, SIGINT, or the end of standard input if so configured).
+/// Runs a server until it receives SIGTERM or SIGINT or, if so configured, its standard input is closed.
 pub fn run(config: Config) -> Result<(), ServerError> {
-    let shares = open_files::share_out();
+    let connection_limits = open_files::connection_limits_for_process();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -95,14 +97,18 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     let (jobs, queues) = Jobs::new(config.layout.shards(), cores);
     let (fatal, failed) = mpsc::channel();
 
-    // Clients may ask for the status from now on.
-    let listen = |whose: &str, address: SocketAddr| {
+    // Listen before recovery, so that clients can query the status.
+    let listen = |kind: &str, address: SocketAddr| {
         let listener = runtime.block_on(TcpListener::bind(address));
-        listener.map_err(ServerError::io(format!("{whose} address {address}")))
+        listener.map_err(ServerError::io(format!("{kind} address {address}")))
     };
     let client_listener = listen("client", config.client_listen)?;
     let peer_listener = listen("peer", config.peer_listen)?;
-    let port = clients::Port::new(client_listener, &shares, clients::Patience::default());
+    let port = clients::ClientListener::new(
+        client_listener,
+        &connection_limits,
+        clients::Timeouts::default(),
+    );
     runtime.spawn(http::serve(
         port,
         shared.clone(),
@@ -121,7 +127,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
         runtime.handle(),
         &config,
         peer_listener,
-        shares.peers,
+        connection_limits.peers,
         jobs.clone(),
     );
     let limit = config.backlog_bytes / 2;
@@ -131,15 +137,15 @@ pub fn run(config: Config) -> Result<(), ServerError> {
         pace = pace.beside(writes.clone());
     }
     let log = storage::start(log, config.sync, limit, writes, jobs.clone(), fatal.clone())?;
-    let images = images::start(checkpoints, &pace, jobs.clone(), fatal.clone())?;
-    let doors = core::Doors {
+    let checkpointing = checkpointing::start(checkpoints, &pace, jobs.clone(), fatal.clone())?;
+    let sinks = core::EffectSinks {
         peers,
         log,
-        images,
+        checkpointing,
         archive,
         jobs: jobs.clone(),
     };
-    core::start(replicas, queues, &doors, &shared, &fatal)?;
+    core::start(replicas, queues, &sinks, &shared, &fatal)?;
     loading::start(rests, config.threads, &shared)?;
     if config.layout.shards() > 1 && config.archive_to.is_some() {
         let every = config.snapshot_every;
@@ -149,16 +155,16 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     stop_on_signals(&runtime, config.exit_with_stdin, fatal);
     let outcome = failed.recv().unwrap_or(Ok(()));
     if outcome.is_ok() {
-        stop(&jobs, &doors.log, config.layout.shards());
+        stop(&jobs, &sinks.log, config.layout.shards());
     }
     runtime.shutdown_background();
     outcome
 }
 
-/// The orderly way out: leaderships are handed over, and what was written is synced. Bounded: a server that hangs here would be
-/// killed by whoever stopped it, and lose nothing.
+/// Shuts down gracefully: transfers leadership and syncs the log. The wait is bounded, because a server that is killed
+/// instead loses nothing.
 fn stop(jobs: &Jobs, log: &storage::Storage, shards: usize) {
-    let end = Instant::now() + STOPPING;
+    let end = Instant::now() + SHUTDOWN_TIMEOUT;
     let left = || end.saturating_duration_since(Instant::now());
     let (done, handed_over) = mpsc::channel();
     if jobs
@@ -173,16 +179,16 @@ fn stop(jobs: &Jobs, log: &storage::Storage, shards: usize) {
     let _ = synced.recv_timeout(left());
 }
 
-/// What the threads begin with.
+/// The recovered state that the threads start with.
 struct Parts {
     replicas: Vec<Replica>,
     log: crate::log::DeltaLog,
     checkpoints: Vec<Checkpoints>,
-    /// What is still to be loaded.
+    /// The parts of each shard's state that are not loaded yet.
     rests: Vec<(ShardId, Rest)>,
 }
 
-/// Comes back from the data folder, phase by phase.
+/// Recovers from the data directory and records the duration of each phase.
 fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
     let dir = config.data.display().to_string();
     let failed = |source| ServerError::Store {
@@ -190,7 +196,7 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
         source,
     };
     let real = RealDisk::open_exclusive(&config.data)
-        .map_err(ServerError::io(format!("data folder {dir}")))?;
+        .map_err(ServerError::io(format!("data directory {dir}")))?;
     let disk: Arc<dyn Disk> = match config.disk {
         config::DiskKind::Direct => Arc::new(real),
         config::DiskKind::PowerLoss => Arc::new(PowerLossDisk::new(real)),
@@ -208,9 +214,10 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
     .map_err(failed)?;
     shared.phase_done("open", started, "load");
     let started = Instant::now();
-    let recovered = match config.load_later {
-        true => opened.load_shards_later(config.memory_of_shard()),
-        false => opened.load_shards(),
+    let recovered = if config.load_later {
+        opened.load_shards_later(config.memory_of_shard())
+    } else {
+        opened.load_shards()
     };
     let recovered = recovered.map_err(failed)?;
     for (shard, recovered) in config.layout.all().zip(&recovered.shards) {
@@ -231,16 +238,19 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
         let is_broken = recovered_shard.loaded.broken.is_some();
         let loaded_bytes = recovered_shard.loaded.bytes_read;
         let began = recovered_shard.begin(config.replica(shard), config.load_later);
-        let (replica, checkpoints, rest) = began.map_err(|error| match is_broken {
-            true => ServerError::Stopped(format!("data folder {dir}: {}", error.0)),
-            false => error.into(),
+        let (replica, checkpoints, rest) = began.map_err(|error| {
+            if is_broken {
+                ServerError::Stopped(format!("data directory {dir}: {}", error.0))
+            } else {
+                error.into()
+            }
         })?;
         let mut status = shared.lock(shard);
         status.install.installed_total = checkpoints.manifest().installed_total;
         status.recovery = RecoveryStatus {
             checkpoint_index: checkpoint,
             replayed_entries: replica.replayed(),
-            // The log asked for some parts already.
+            // Replaying the log has already loaded some parts.
             loaded_bytes: rest.as_ref().map_or(loaded_bytes, Rest::bytes_read),
             loads_later: rest.is_some(),
             torn_bytes: recovered.torn_bytes,
@@ -281,7 +291,7 @@ fn stop_on_signals(
             _ = term.recv() => {}
             _ = int.recv() => {}
         }
-        // Whoever listens is on the way out already if this fails.
+        // This fails only if the server is already shutting down.
         let _ = signals.send(Ok(()));
     });
     if with_stdin {

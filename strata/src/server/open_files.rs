@@ -1,45 +1,46 @@
-//! How many files may be open at a time, and who gets how many: the server's own come first.
+//! Divides the file descriptor limit among the server's own files, peers and clients.
 //!
-//! A connection is a file like the log's. A server whose clients take all of them can't write its log, and ends.
+//! The server's own files come first: if client connections used all descriptors, it could not write its log and would
+//! exit.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// More clients than requests may wait are of no use.
-const MOST_CLIENTS: u64 = crate::api::limits::MAX_WAITING;
+/// Maximum number of client connections. More than the limit on pending requests would be useless.
+const MAX_CLIENTS: u64 = crate::api::limits::MAX_WAITING;
 
-/// Connections that others may hold at a time.
+/// Maximum numbers of concurrent incoming connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shares {
+pub struct ConnectionLimits {
     pub clients: usize,
-    /// Clients that are told that there is no room.
+    /// Connections that are being sent a rejection.
     pub refused: usize,
     pub peers: usize,
 }
 
-/// Raises this process's limit as far as it may, and shares it out.
-pub fn share_out() -> Shares {
+/// Raises the process's descriptor limit as far as permitted, and divides it.
+pub fn connection_limits_for_process() -> ConnectionLimits {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((1_024, 1_024));
     let raised = soft < hard && setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok();
     let limit = if raised { hard } else { soft };
-    let shares = Shares::of(limit);
+    let connection_limits = ConnectionLimits::from_limit(limit);
     tracing::info!(
         limit,
-        clients = shares.clients,
-        peers = shares.peers,
+        clients = connection_limits.clients,
+        peers = connection_limits.peers,
         "open files"
     );
-    shares
+    connection_limits
 }
 
-impl Shares {
-    fn of(limit: u64) -> Self {
-        // The data folder, the connections that this server dials, and what its parent left open.
+impl ConnectionLimits {
+    fn from_limit(limit: u64) -> Self {
+        // Reserved for the data directory, outgoing connections and inherited descriptors.
         let own = (limit / 2).min(128);
         let peers = (limit / 8).min(128);
         let refused = (limit / 16).clamp(1, 16);
         let clients = limit.saturating_sub(own + peers + refused);
         Self {
-            clients: clients.clamp(1, MOST_CLIENTS) as usize,
+            clients: clients.clamp(1, MAX_CLIENTS) as usize,
             refused: refused as usize,
             peers: peers.max(1) as usize,
         }
@@ -52,20 +53,29 @@ mod tests {
 
     #[test]
     fn the_servers_own_files_have_room_under_every_limit() {
-        let shares = |clients, refused, peers| Shares {
+        let connection_limits = |clients, refused, peers| ConnectionLimits {
             clients,
             refused,
             peers,
         };
-        assert_eq!(Shares::of(64), shares(20, 4, 8));
-        assert_eq!(Shares::of(1_024), shares(752, 16, 128));
-        assert_eq!(Shares::of(1 << 20), shares(20_000, 16, 128));
+        assert_eq!(
+            ConnectionLimits::from_limit(64),
+            connection_limits(20, 4, 8)
+        );
+        assert_eq!(
+            ConnectionLimits::from_limit(1_024),
+            connection_limits(752, 16, 128)
+        );
+        assert_eq!(
+            ConnectionLimits::from_limit(1 << 20),
+            connection_limits(20_000, 16, 128)
+        );
         for limit in 16..5_000 {
-            let Shares {
+            let ConnectionLimits {
                 clients,
                 refused,
                 peers,
-            } = Shares::of(limit);
+            } = ConnectionLimits::from_limit(limit);
             let left = limit as usize - clients - refused - peers;
             assert!(left >= (limit as usize / 2).min(128), "{limit}: {left}");
         }

@@ -1,33 +1,34 @@
-//! Connections between servers. Each server dials every other and sends on the connection that it dialled.
+//! Connections between servers. Each server dials every other and sends only on the connections that it dialled.
 //!
-//! Who the others are follows the membership ([`Peers::keep`]): those who are added are dialled, those who left are not
-//! any more. Where a server is reached is known, in this order, by the membership, by configuration, or because
-//! it said so itself when it dialled: a server that is being added, or that was away while the members changed,
-//! must answer a leader that it has never heard of. Such a one is dialled when there is something to say.
+//! The set of peers follows the membership ([`Peers::keep`]). A peer's address is taken from the membership, else from
+//! the configuration, else from the hello that the peer sent when it connected. The last case lets a server that is
+//! being added, or that missed a membership change, respond to a leader that it does not know. Such a peer is dialled
+//! on demand.
 //!
-//! What others dialled has its bounds too: a sender has [`OF_ONE_SENDER`] connections at the most, the newest ones; one whose
-//! host has gone without a word is noticed by keep-alives; and all together hold no more than their share of the open files.
+//! Incoming connections are bounded too. Only a sender's newest [`MAX_CONNECTIONS_PER_PEER`] are kept, keep-alives
+//! detect hosts that vanished silently, and the total stays within the peers' share of file descriptors.
 //!
-//! Raft repeats what matters, so messages are dropped rather than queued without end: a peer that does not take
-//! them loses the newest. A connection whose data go unacknowledged for [`GIVE_UP`] is replaced, because TCP
-//! would stretch a cut of seconds to minutes by its back-off.
+//! Raft retries what matters, so queues are bounded and the newest messages are dropped when one is full. A connection
+//! whose data is unacknowledged for [`SEND_TIMEOUT`] is replaced, because TCP's backoff would turn a partition of
+//! seconds into minutes.
 //!
-//! A server whose process has ended is told of at once ([`Input::Ended`]): nothing more can come on the connections that it had
-//! dialled, and a new one to it is refused. A machine or a network that fails refuses nothing. A connection that broke while the
-//! network was cut may look open here long after its sender gave it up: it is asked, and its sender's system says that it is none.
+//! A crashed peer is reported immediately ([`Input::Ended`]) once all its incoming connections have closed and a new
+//! connection to it is refused. A failed machine or network does not refuse connections. A connection that broke during
+//! a partition may still look open here long after the sender closed it, so it is probed, which makes the sender's
+//! kernel reset it.
 //!
-//! Shards share the connections: a message says whose it is. Servers that divide the keys in different ways refuse each
+//! Shards share the connections, and each message names its shard. Servers with different shard layouts reject each
 //! other.
 //!
-//! Servers that know their clusters and belong to different ones refuse each other ([`Introduced`]): one of them was started
-//! on a data folder of the other cluster.
+//! Servers that belong to different clusters also reject each other ([`Handshakes`]). That happens when one of them was
+//! started on a data directory of the other cluster.
 
 use super::Config;
 use super::jobs::Jobs;
 use super::wire::{self, Frame, Hello};
 use crate::raft::Message;
 use crate::replica::{Input, Standing};
-use crate::types::{ClusterId, NOBODY, ServerId, ShardId};
+use crate::types::{ClusterId, NO_SERVER, ServerId, ShardId};
 use parking_lot::Mutex;
 use socket2::TcpKeepalive;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -41,45 +42,45 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-const QUEUE: usize = 4_096;
-const CONNECT: Duration = Duration::from_millis(500);
-const GIVE_UP: Duration = Duration::from_millis(1_000);
-/// For a server that is asked for its cluster.
-const ANSWER: Duration = Duration::from_secs(3);
-const FIRST_BACKOFF: Duration = Duration::from_millis(20);
-const LAST_BACKOFF: Duration = Duration::from_millis(200);
-/// The connections of a process that has ended end within this time where the network is sound.
-const NOTICED: Duration = Duration::from_millis(3);
+const QUEUE_CAPACITY: usize = 4_096;
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+const SEND_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// Timeout for the response to a cluster ID query.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_millis(200);
+/// On a healthy network, the connections of a crashed process close within this time.
+const CLOSE_DELAY: Duration = Duration::from_millis(3);
 
-/// A server dials two connections at a time. Of those that it dialled before, it may not have noticed the end.
-const OF_ONE_SENDER: usize = 4;
-/// A silent connection is tried after this time, so often, and again so many times before it is given up.
-const TRIED_AFTER: Duration = Duration::from_secs(10);
-const TRIED_EVERY: Duration = Duration::from_secs(5);
-const TRIED_TIMES: u32 = 3;
+/// A server dials two connections at a time, and the receiver may not have noticed yet that earlier ones have closed.
+const MAX_CONNECTIONS_PER_PEER: usize = 4;
+/// TCP keep-alive settings: the idle time before the first probe, the probe interval and the number of probes.
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+const KEEPALIVE_PROBES: u32 = 3;
 
-/// What servers say of themselves when they dial, and what is said to them.
+/// The information exchanged when peers connect.
 #[derive(Default)]
-struct Introduced {
-    /// This server's cluster, once it is known for certain.
+struct Handshakes {
+    /// This server's cluster ID, once it is committed.
     cluster: Option<ClusterId>,
     addresses: BTreeMap<ServerId, String>,
-    /// Those that belong to another cluster; each is told of once.
-    strangers: BTreeSet<(ServerId, ClusterId)>,
-    /// Those that divide the keys in another way.
-    otherwise: BTreeSet<ServerId>,
+    /// Peers that belong to another cluster. Each is logged once.
+    other_clusters: BTreeSet<(ServerId, ClusterId)>,
+    /// Peers that have a different shard layout.
+    other_layouts: BTreeSet<ServerId>,
 }
 
-impl Introduced {
-    /// Refuses a server of another cluster; false: this server does not know its own yet.
+impl Handshakes {
+    /// Fails if the peer belongs to another cluster. Returns false if this server's cluster is not known yet.
     fn admit(&mut self, from: ServerId, theirs: ClusterId) -> io::Result<bool> {
         let Some(ours) = self.cluster.filter(|ours| *ours != theirs) else {
             return Ok(self.cluster.is_some());
         };
-        if self.strangers.insert((from, theirs)) {
+        if self.other_clusters.insert((from, theirs)) {
             tracing::warn!(
                 "refused {from}: it belongs to cluster {theirs}, this server to cluster {ours}; one of the two was \
-                 started on a data folder of the other cluster"
+                 started on a data directory of the other cluster"
             );
         }
         Err(io::Error::other("a server of another cluster"))
@@ -94,7 +95,7 @@ struct Links {
     local: Arc<Local>,
     own_address: String,
     runtime: Handle,
-    /// Whom each shard wants to reach, and where by its membership.
+    /// The peers that each shard needs, and their addresses according to its membership.
     wanted: BTreeMap<ShardId, Wanted>,
     configured: BTreeMap<ServerId, String>,
     links: BTreeMap<ServerId, Link>,
@@ -105,13 +106,13 @@ struct Wanted {
     addresses: BTreeMap<ServerId, String>,
 }
 
-/// A message with its shard, and how this server stood there when it was sent.
+/// A message with its shard and this server's [`Standing`] in that shard when it was sent.
 type Addressed = (ShardId, Standing, Message);
 
 struct Link {
     addr: String,
     queue: mpsc::Sender<Addressed>,
-    /// Pieces of images have a connection of their own: heartbeats must not wait behind megabytes.
+    /// Snapshot chunks have their own connection, so that heartbeats do not queue behind them.
     bulk: mpsc::Sender<Addressed>,
 }
 
@@ -122,17 +123,17 @@ impl Peers {
                 Message::Chunk { .. } => &link.bulk,
                 _ => &link.queue,
             };
-            // Full: the peer is away or slow, and will be told again.
+            // If the queue is full, the peer is down or slow. Raft will retry.
             let _ = queue.try_send((shard, standing, message));
         }
     }
 
-    /// This server's cluster is called so for certain.
+    /// Sets this server's committed cluster ID.
     pub fn name(&self, cluster: ClusterId) {
-        self.0.lock().local.introduced.lock().cluster = Some(cluster);
+        self.0.lock().local.handshakes.lock().cluster = Some(cluster);
     }
 
-    /// Stays connected with those that this shard wants to reach, and with nobody that none wants to.
+    /// Sets the peers that a shard needs, and disconnects from those that no shard needs.
     pub fn keep(
         &self,
         shard: ShardId,
@@ -150,11 +151,11 @@ impl Links {
         let all = self.wanted.values().flat_map(|wanted| &wanted.servers);
         let keep: BTreeSet<ServerId> = all.copied().collect();
         let mut links = std::mem::take(&mut self.links);
-        // A link whose queue is dropped ends.
+        // Dropping a link's queues closes its connections.
         links.retain(|&id, link| {
             let kept = keep.contains(&id) && self.address(id).as_ref() == Some(&link.addr);
             if !kept {
-                tracing::info!(peer = %id, addr = link.addr, "not dialled any more");
+                tracing::info!(peer = %id, addr = link.addr, "disconnected from peer");
             }
             kept
         });
@@ -170,17 +171,17 @@ impl Links {
         let known = agreed.or_else(|| self.configured.get(&id));
         known
             .cloned()
-            .or_else(|| self.local.introduced.lock().addresses.get(&id).cloned())
+            .or_else(|| self.local.handshakes.lock().addresses.get(&id).cloned())
     }
 
-    /// Dials where there is none yet; `None`: it is not known where.
+    /// Returns the link to a peer, dialling it if necessary, or `None` if its address is unknown.
     fn link(&mut self, to: ServerId) -> Option<&Link> {
         if self.links.contains_key(&to) {
             return self.links.get(&to);
         }
         let addr = self.address(to).filter(|_| to != self.local.id)?;
         let connection = |watches| {
-            let (sender, queue) = mpsc::channel(QUEUE);
+            let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
             let hello = Hello {
                 from: self.local.id,
                 to,
@@ -196,30 +197,30 @@ impl Links {
             ));
             sender
         };
-        // One of the two tells of the peer's end.
+        // Only one of the two connections reports crashes.
         let (queue, bulk) = (connection(true), connection(false));
         Some(self.links.entry(to).or_insert(Link { addr, queue, bulk }))
     }
 }
 
-/// Takes connections, up to `most` at a time. Nobody is dialled before the replica says who belongs.
+/// Accepts up to `max_connections` concurrent connections. No peer is dialled until the replica reports the membership.
 pub fn start(
     runtime: &Handle,
     config: &Config,
     listener: TcpListener,
-    most: usize,
+    max_connections: usize,
     jobs: Jobs,
 ) -> Peers {
     let local = Arc::new(Local {
         id: config.id,
         layout: config.layout.fingerprint(),
-        introduced: Mutex::default(),
+        handshakes: Mutex::default(),
         kept: Mutex::default(),
-        ended: Notify::new(),
+        closed: Notify::new(),
         greeted: Notify::new(),
         jobs,
     });
-    runtime.spawn(accept(listener, most, local.clone()));
+    runtime.spawn(accept(listener, max_connections, local.clone()));
     Peers(Arc::new(Mutex::new(Links {
         local,
         own_address: config.own_address().unwrap_or_default(),
@@ -230,7 +231,7 @@ pub fn start(
     })))
 }
 
-/// `watches`: this connection tells when the peer ends, and when it is back.
+/// Maintains a connection to a peer. If `watches` is set, also reports when the peer crashes and when it comes back.
 async fn dial(
     hello: Hello,
     local: Arc<Local>,
@@ -239,20 +240,20 @@ async fn dial(
     watches: bool,
 ) {
     let peer = hello.to;
-    let mut backoff = FIRST_BACKOFF;
-    // Not reached yet, or ended. One that was never there has not ended.
+    let mut backoff = MIN_BACKOFF;
+    // True until the first connection and after a crash. A peer that was never reached is not reported as crashed.
     let mut is_away = true;
     loop {
         match connect(&addr).await {
             Ok(stream) => {
-                // What was meant for the time before is stale.
+                // Messages queued while disconnected are stale.
                 while queue.try_recv().is_ok() {}
                 if watches && is_away {
                     let _ = local.jobs.to_all(|| Input::Returned { server: peer });
                 }
                 is_away = false;
                 let mut begin = wire::hello(&hello);
-                if let Some(cluster) = local.introduced.lock().cluster {
+                if let Some(cluster) = local.handshakes.lock().cluster {
                     wire::encode_cluster(cluster, &mut begin);
                 }
                 let connected = Instant::now();
@@ -260,21 +261,23 @@ async fn dial(
                     Ok(()) => return,
                     Err(error) => tracing::debug!(%peer, %error, "connection lost"),
                 }
-                if connected.elapsed() > LAST_BACKOFF {
-                    backoff = FIRST_BACKOFF;
+                if connected.elapsed() > MAX_BACKOFF {
+                    backoff = MIN_BACKOFF;
                     continue;
                 }
-                // It was refused, most likely, and will be again.
+                // The peer probably rejected the connection and will do so again, so back off.
             }
             Err(error) => {
                 tracing::trace!(%peer, %error, "no connection");
                 if watches
                     && !is_away
                     && error.kind() == io::ErrorKind::ConnectionRefused
-                    && timeout(backoff, local.silence_of(peer)).await.is_ok()
+                    && timeout(backoff, local.wait_until_closed(peer))
+                        .await
+                        .is_ok()
                 {
-                    tracing::info!(%peer, "its process has ended");
-                    // Nobody takes it when this server is ending, too.
+                    tracing::info!(%peer, "the peer's process has exited");
+                    // This fails only if this server is exiting too.
                     let _ = local.jobs.to_all(|| Input::Ended { server: peer });
                     is_away = true;
                 }
@@ -283,50 +286,51 @@ async fn dial(
         if queue.is_closed() {
             return;
         }
-        match watches {
-            // Whoever has been started dials, too, and can then be reached.
-            true => _ = timeout(backoff, local.greeted.notified()).await,
-            false => tokio::time::sleep(backoff).await,
+        if watches {
+            // A peer that has just started dials this server, which shows that it is reachable again.
+            _ = timeout(backoff, local.greeted.notified()).await;
+        } else {
+            tokio::time::sleep(backoff).await
         }
-        backoff = (backoff * 2).min(LAST_BACKOFF);
+        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 
-/// The cluster of the server that hears its peers at this address; `None`: none answers.
+/// Returns the cluster ID of the server at this peer address, or `None` if there is no response.
 pub async fn cluster_at(addr: &str) -> Option<ClusterId> {
     let hello = Hello {
-        from: NOBODY,
-        to: NOBODY,
+        from: NO_SERVER,
+        to: NO_SERVER,
         address: String::new(),
         layout: 0,
     };
     let mut stream = connect(addr).await.ok()?;
     stream.write_all(&wire::hello(&hello)).await.ok()?;
-    let answer = timeout(ANSWER, stream.read_u64_le()).await;
-    answer.ok()?.ok().map(ClusterId)
+    let response = timeout(QUERY_TIMEOUT, stream.read_u64_le()).await;
+    response.ok()?.ok().map(ClusterId)
 }
 
 async fn connect(addr: &str) -> io::Result<TcpStream> {
-    let stream = timeout(CONNECT, TcpStream::connect(addr)).await??;
+    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(addr)).await??;
     stream.set_nodelay(true)?;
-    socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(GIVE_UP))?;
+    socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT))?;
     Ok(stream)
 }
 
-/// Sends until the connection breaks, or returns when there will be no more messages.
+/// Sends messages until the connection fails or the queue is closed.
 async fn send(
     mut stream: TcpStream,
     mut bytes: Vec<u8>,
     queue: &mut mpsc::Receiver<Addressed>,
 ) -> io::Result<()> {
     let mut messages = Vec::new();
-    let mut told = BTreeMap::new();
+    let mut sent_standings = BTreeMap::new();
     loop {
         if !bytes.is_empty() {
-            timeout(GIVE_UP, stream.write_all(&bytes)).await??;
+            timeout(SEND_TIMEOUT, stream.write_all(&bytes)).await??;
             bytes.clear();
         }
-        // All that waits goes out in one write. Nothing comes back on this connection but its end.
+        // Send all queued messages in one write. The socket becomes readable only if it is closed or probed.
         tokio::select! {
             taken = queue.recv_many(&mut messages, 256) => {
                 if taken == 0 {
@@ -343,7 +347,7 @@ async fn send(
             }
         }
         for (shard, standing, message) in messages.drain(..) {
-            if told.insert(shard, standing) != Some(standing) {
+            if sent_standings.insert(shard, standing) != Some(standing) {
                 wire::encode_standing(shard, standing, &mut bytes);
             }
             wire::encode(shard, &message, &mut bytes);
@@ -351,33 +355,33 @@ async fn send(
     }
 }
 
-/// This server's end: what all connections share.
+/// The state shared by all of this server's peer connections.
 struct Local {
     id: ServerId,
-    /// How this server divides the keys.
+    /// Fingerprint of this server's shard layout.
     layout: u64,
-    introduced: Mutex<Introduced>,
-    /// The connections that others dialled: by sender, the oldest first.
-    kept: Mutex<BTreeMap<ServerId, VecDeque<Kept>>>,
-    /// One of them did.
-    ended: Notify,
-    /// There is a new one.
+    handshakes: Mutex<Handshakes>,
+    /// Incoming connections by sender, oldest first.
+    kept: Mutex<BTreeMap<ServerId, VecDeque<Incoming>>>,
+    /// Notified when an incoming connection closes.
+    closed: Notify,
+    /// Notified when a peer connects.
     greeted: Notify,
     jobs: Jobs,
 }
 
-/// A connection, which ends when this is dropped.
-struct Kept {
+/// A handle to an incoming connection. Dropping it closes the connection.
+struct Incoming {
     end: oneshot::Sender<()>,
-    /// It may be none any more.
-    doubted: Arc<Notify>,
+    /// Requests a probe of the connection, which may be half-open.
+    probe: Arc<Notify>,
 }
 
-async fn accept(listener: TcpListener, most: usize, local: Arc<Local>) {
-    let places = Arc::new(Semaphore::new(most));
+async fn accept(listener: TcpListener, max_connections: usize, local: Arc<Local>) {
+    let slots = Arc::new(Semaphore::new(max_connections));
     loop {
         // The semaphore is never closed.
-        let place = places.clone().acquire_owned().await;
+        let slot = slots.clone().acquire_owned().await;
         match listener.accept().await {
             Ok((stream, from)) => {
                 let local = local.clone();
@@ -385,13 +389,13 @@ async fn accept(listener: TcpListener, most: usize, local: Arc<Local>) {
                     if let Err(error) = local.receive(stream).await {
                         tracing::debug!(%from, %error, "peer connection ended");
                     }
-                    local.ended.notify_waiters();
-                    drop(place);
+                    local.closed.notify_waiters();
+                    drop(slot);
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "a peer could not be accepted");
-                tokio::time::sleep(LAST_BACKOFF).await;
+                tracing::warn!(%error, "failed to accept a peer connection");
+                tokio::time::sleep(MAX_BACKOFF).await;
             }
         }
     }
@@ -400,48 +404,50 @@ async fn accept(listener: TcpListener, most: usize, local: Arc<Local>) {
 impl Local {
     async fn receive(&self, stream: TcpStream) -> io::Result<()> {
         let tries = TcpKeepalive::new()
-            .with_time(TRIED_AFTER)
-            .with_interval(TRIED_EVERY)
-            .with_retries(TRIED_TIMES);
+            .with_time(KEEPALIVE_IDLE)
+            .with_interval(KEEPALIVE_INTERVAL)
+            .with_retries(KEEPALIVE_PROBES);
         socket2::SockRef::from(&stream).set_tcp_keepalive(&tries)?;
-        let (stream, mut answers) = stream.into_split();
+        let (stream, mut writer) = stream.into_split();
         let mut stream = BufReader::with_capacity(64 << 10, stream);
-        let said = timeout(CONNECT, wire::read_hello(&mut stream)).await??;
+        let received = timeout(CONNECT_TIMEOUT, wire::read_hello(&mut stream)).await??;
         let Hello {
             from, to, address, ..
-        } = said;
-        if to == NOBODY {
-            let cluster = self.introduced.lock().cluster;
-            let cluster = cluster.ok_or_else(|| io::Error::other("the cluster has no name yet"))?;
-            return answers.write_u64_le(cluster.0).await;
+        } = received;
+        if to == NO_SERVER {
+            let cluster = self.handshakes.lock().cluster;
+            let cluster = cluster.ok_or_else(|| io::Error::other("the cluster has no ID yet"))?;
+            return writer.write_u64_le(cluster.0).await;
         }
         if to != self.id {
             let id = self.id;
-            return Err(io::Error::other(format!("{from} wants {to}, this is {id}")));
+            return Err(io::Error::other(format!(
+                "{from} dialled {to}, but this is {id}"
+            )));
         }
-        if said.layout != self.layout {
-            if self.introduced.lock().otherwise.insert(from) {
+        if received.layout != self.layout {
+            if self.handshakes.lock().other_layouts.insert(from) {
                 tracing::warn!(
-                    "refused {from}: it divides the keys into other shards; --shards and --shard-bounds must be the same on \
+                    "refused {from}: it has a different shard layout; --shards and --shard-bounds must be the same on \
                      all servers"
                 );
             }
-            return Err(io::Error::other("other shards"));
+            return Err(io::Error::other("different shard layout"));
         }
         self.greeted.notify_waiters();
         let address = Some(address).filter(|address| super::config::is_address(address));
-        let (replaced, doubted) = self.keep(from);
-        let ask = async {
+        let (replaced, probe) = self.keep(from);
+        let send_probes = async {
             loop {
-                doubted.notified().await;
-                // Whoever has not forgotten this connection takes any answer for its end, and dials again.
-                let _ = answers.try_write(&[0]);
+                probe.notified().await;
+                // A sender that still has this connection treats any data as a reset, and dials again.
+                let _ = writer.try_write(&[0]);
             }
         };
         tokio::select! {
-            ended = self.take_messages(from, address, stream) => ended,
-            _ = replaced => Err(io::Error::other(format!("{from} has newer ones"))),
-            () = ask => unreachable!("it asks again and again"),
+            closed = self.take_messages(from, address, stream) => closed,
+            _ = replaced => Err(io::Error::other(format!("{from} has opened newer connections"))),
+            () = send_probes => unreachable!("the probe loop never ends"),
         }
     }
 
@@ -451,7 +457,7 @@ impl Local {
         mut address: Option<String>,
         mut stream: BufReader<OwnedReadHalf>,
     ) -> io::Result<()> {
-        // Until it is held against this server's own, which may not be known yet.
+        // The sender's cluster ID, kept until it can be compared with this server's, which may not be known yet.
         let mut cluster = None;
         let mut standings = BTreeMap::new();
         loop {
@@ -462,16 +468,16 @@ impl Local {
                 Frame::Message(..) => {}
             }
             if let Some(theirs) = cluster
-                && self.introduced.lock().admit(from, theirs)?
+                && self.handshakes.lock().admit(from, theirs)?
             {
                 cluster = None;
             }
             let Frame::Message(shard, message) = frame else {
                 continue;
             };
-            // Believed when the first frame did not tell of another cluster.
+            // Trust the address only if the first frame did not name another cluster.
             if let Some(address) = address.take() {
-                self.introduced.lock().addresses.insert(from, address);
+                self.handshakes.lock().addresses.insert(from, address);
             }
             if !self.jobs.has(shard) {
                 return Err(io::Error::other(format!("there is no shard {}", shard.0)));
@@ -490,44 +496,44 @@ impl Local {
         }
     }
 
-    /// Returns when every connection that this server had dialled has ended, and all that came on them was taken. To be asked of one
-    /// that refuses new ones.
-    async fn silence_of(&self, from: ServerId) {
+    /// Waits until all incoming connections from a peer have closed and their messages have been processed. Call it
+    /// only for a peer that refuses new connections.
+    async fn wait_until_closed(&self, from: ServerId) {
         loop {
-            let ended = self.ended.notified();
+            let closed = self.closed.notified();
             if self.open(from).is_empty() {
                 return;
             }
-            if timeout(NOTICED, ended).await.is_err() {
+            if timeout(CLOSE_DELAY, closed).await.is_err() {
                 self.open(from).iter().for_each(|open| open.notify_one());
             }
         }
     }
 
-    /// How to doubt each connection of this sender that has not ended.
+    /// Returns the probe handles of a sender's open connections.
     fn open(&self, from: ServerId) -> Vec<Arc<Notify>> {
         let kept = self.kept.lock();
         let connections = kept.get(&from).into_iter().flatten();
         let open = connections.filter(|connection| !connection.end.is_closed());
-        open.map(|connection| connection.doubted.clone()).collect()
+        open.map(|connection| connection.probe.clone()).collect()
     }
 
-    /// A new connection. The first ends when the sender has dialled so many newer ones that this one must be dead, the second tells when
-    /// it is doubted.
+    /// Registers an incoming connection. The first result completes when the sender has opened so many newer
+    /// connections that this one must be dead. The second is notified when the connection should be probed.
     fn keep(&self, from: ServerId) -> (oneshot::Receiver<()>, Arc<Notify>) {
         let (end, replaced) = oneshot::channel();
-        let doubted = Arc::new(Notify::new());
+        let probe = Arc::new(Notify::new());
         let mut kept = self.kept.lock();
         let connections = kept.entry(from).or_default();
         connections.retain(|connection| !connection.end.is_closed());
-        connections.push_back(Kept {
+        connections.push_back(Incoming {
             end,
-            doubted: doubted.clone(),
+            probe: probe.clone(),
         });
-        if connections.len() > OF_ONE_SENDER {
+        if connections.len() > MAX_CONNECTIONS_PER_PEER {
             connections.pop_front();
         }
-        (replaced, doubted)
+        (replaced, probe)
     }
 }
 
@@ -536,14 +542,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_of_a_server_that_refuses_new_ones_is_asked_whether_it_is_one() {
+    async fn open_connections_of_a_peer_that_refuses_new_ones_are_probed() {
         let (jobs, _threads) = Jobs::new(1, 1);
         let local = Arc::new(Local {
             id: ServerId(1),
             layout: 7,
-            introduced: Mutex::default(),
+            handshakes: Mutex::default(),
             kept: Mutex::default(),
-            ended: Notify::new(),
+            closed: Notify::new(),
             greeted: Notify::new(),
             jobs,
         });
@@ -564,11 +570,11 @@ mod tests {
         }
 
         tokio::select! {
-            () = local.silence_of(peer) => panic!("it is open"),
-            asked = dialled.read_u8() => assert_eq!(asked.unwrap(), 0),
+            () = local.wait_until_closed(peer) => panic!("the connection is still open"),
+            received_byte = dialled.read_u8() => assert_eq!(received_byte.unwrap(), 0),
         }
         drop(dialled);
-        let silence = timeout(Duration::from_secs(60), local.silence_of(peer));
-        silence.await.expect("it has ended");
+        let silence = timeout(Duration::from_secs(60), local.wait_until_closed(peer));
+        silence.await.expect("the connection was closed");
     }
 }

@@ -1,8 +1,8 @@
-//! From a client's request to the shard that it is for, and back.
+//! Routes a client's request to its shard.
 
-use super::http::Door;
+use super::http::AppState;
 use super::snapshots::await_passed;
-use super::waiting::Turn;
+use super::waiting::Permit;
 use crate::api::{
     Answer, ApiError, ClientId, Condition, KvOp, Request, Session, Step, Transaction,
 };
@@ -11,46 +11,47 @@ use crate::shards::Place;
 use crate::types::ShardId;
 use std::time::Duration;
 
-/// The replica answers every request by its deadline; this is for a replica that can't.
-const LAST_RESORT: Duration = Duration::from_secs(8);
+/// The replica responds to every request by its deadline. This limit applies if the replica is stuck.
+const STUCK_REPLICA_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Has the request answered by its shard, after that has passed the global snapshot that the client has seen the effects of.
-pub async fn ask(
-    door: &Door,
-    turn: Turn,
+/// Executes a request on its shard, once that shard has passed `seen`, the newest global snapshot that the client has
+/// observed.
+pub async fn call(
+    app: &AppState,
+    permit: Permit,
     seen: u64,
     mut request: Request,
 ) -> Result<Answer, ApiError> {
-    match door.layout.place(&request.op) {
+    match app.layout.place(&request.op) {
         Place::One(shard) => {
-            let patience = request.timeout_ms.unwrap_or(MAX_TIMEOUT_MS);
-            let patience = Duration::from_millis(patience.min(MAX_TIMEOUT_MS));
-            let several = door.layout.shards() > 1;
-            if several && !await_passed(&door.shared, Some(shard), seen, patience).await {
-                let message = format!("its shard has not passed the snapshot {seen} in time");
+            let max_wait = request.timeout_ms.unwrap_or(MAX_TIMEOUT_MS);
+            let max_wait = Duration::from_millis(max_wait.min(MAX_TIMEOUT_MS));
+            let several = app.layout.shards() > 1;
+            if several && !await_passed(&app.shared, Some(shard), seen, max_wait).await {
+                let message = format!("the shard did not pass global snapshot {seen} in time");
                 return Err(ApiError::new("timeout", true, message));
             }
             let next = match &mut request.op {
-                KvOp::Scan(scan) => door.layout.clip(scan),
+                KvOp::Scan(scan) => app.layout.clip(scan),
                 KvOp::Transfer {
                     to, shard: away, ..
                 } => {
-                    *away = door.layout.shard_of(to);
+                    *away = app.layout.shard_of(to);
                     if *away == shard {
-                        return transfer_within(door, shard, turn, request).await;
+                        return transfer_within(app, shard, permit, request).await;
                     }
                     None
                 }
                 _ => None,
             };
-            let mut answer = ask_shard(door, shard, Some(turn), request).await?;
-            answer.next = answer.next.or(next);
-            Ok(answer)
+            let mut response = send_to_shard(app, shard, Some(permit), request).await?;
+            response.next = response.next.or(next);
+            Ok(response)
         }
-        Place::All => register(door, turn, request).await,
+        Place::All => register(app, permit, request).await,
         Place::Apart(one, other) => {
             let message = format!(
-                "its keys belong to the shards {} and {}, and a transaction to one; the status says how keys are divided",
+                "the keys belong to shards {} and {}, but a transaction must stay within one; see the status for the shard bounds",
                 one.0, other.0
             );
             Err(ApiError::new("several-shards", true, message))
@@ -58,11 +59,11 @@ pub async fn ask(
     }
 }
 
-/// A transfer between two keys of a shard is a transaction, and takes effect at one moment.
+/// Executes a transfer between two keys of the same shard atomically, as a transaction.
 async fn transfer_within(
-    door: &Door,
+    app: &AppState,
     shard: ShardId,
-    turn: Turn,
+    permit: Permit,
     mut request: Request,
 ) -> Result<Answer, ApiError> {
     if let KvOp::Transfer {
@@ -78,30 +79,30 @@ async fn transfer_within(
             steps: vec![add(from, -amount), add(to, amount)],
         });
     }
-    let answer = ask_shard(door, shard, Some(turn), request).await;
-    let answer = answer.map_err(|error| match error.code.as_str() {
+    let response = send_to_shard(app, shard, Some(permit), request).await;
+    let response = response.map_err(|error| match error.code.as_str() {
         "condition-failed" => ApiError {
             message: HOLDS_LESS.into(),
             ..error
         },
         _ => error,
     })?;
-    let left = answer.steps.and_then(|steps| steps.into_iter().next());
+    let left = response.steps.and_then(|steps| steps.into_iter().next());
     Ok(Answer {
         value: left.flatten(),
         steps: None,
-        ..answer
+        ..response
     })
 }
 
-/// Opens a session: the first shard gives it a number, and the others get to know it.
-async fn register(door: &Door, turn: Turn, request: Request) -> Result<Answer, ApiError> {
+/// Opens a session. The first shard assigns its ID, which is then registered with the other shards.
+async fn register(app: &AppState, permit: Permit, request: Request) -> Result<Answer, ApiError> {
     let timeout_ms = request.timeout_ms;
-    let answer = ask_shard(door, ShardId::default(), Some(turn), request).await?;
-    let Some(number) = answer.registered else {
-        return Ok(answer);
+    let response = send_to_shard(app, ShardId::default(), Some(permit), request).await?;
+    let Some(number) = response.registered else {
+        return Ok(response);
     };
-    let known = door.layout.all().skip(1).map(|shard| {
+    let known = app.layout.all().skip(1).map(|shard| {
         let introduction = Request {
             op: KvOp::Register,
             session: Some(Session {
@@ -111,19 +112,19 @@ async fn register(door: &Door, turn: Turn, request: Request) -> Result<Answer, A
             stale: false,
             timeout_ms,
         };
-        ask_shard(door, shard, None, introduction)
+        send_to_shard(app, shard, None, introduction)
     });
-    // A session that not all know is of no use, and of no harm.
+    // A session that only some shards know is unusable but harmless.
     futures::future::try_join_all(known).await?;
-    Ok(answer)
+    Ok(response)
 }
 
-async fn ask_shard(
-    door: &Door,
+async fn send_to_shard(
+    app: &AppState,
     shard: ShardId,
-    turn: Option<Turn>,
+    permit: Option<Permit>,
     request: Request,
 ) -> Result<Answer, ApiError> {
     let input = |ticket| Input::Request { ticket, request };
-    door.ask(shard, turn, LAST_RESORT, input).await
+    app.call(shard, permit, STUCK_REPLICA_TIMEOUT, input).await
 }

@@ -1,4 +1,4 @@
-//! What clients can see of a server at any time.
+//! The server status that is shared between the replica threads and the HTTP handlers.
 
 use crate::api::Status;
 use crate::archive::Objects;
@@ -12,7 +12,7 @@ pub struct Shared {
     started: Instant,
     /// The first key of each shard but the first.
     bounds: Vec<String>,
-    /// By shard.
+    /// The status of each shard.
     shards: Vec<Mutex<Status>>,
     pub archive: OnceLock<Arc<dyn Objects>>,
 }
@@ -37,7 +37,7 @@ impl Shared {
         self.shards[shard.place()].lock()
     }
 
-    /// That of the first shard, or of all together where there are several.
+    /// Returns the first shard's status, with totals and per-shard details if there are several shards.
     pub fn status(&self) -> Status {
         let mut status = self.lock(ShardId::default()).clone();
         status.uptime_ms = self.started.elapsed().as_millis() as u64;
@@ -53,7 +53,7 @@ impl Shared {
         status
     }
 
-    /// Of each shard, the last entry that was applied.
+    /// Returns the applied index of each shard.
     pub fn applied(&self) -> Vec<u64> {
         let shards = self.shards.iter();
         shards.map(|status| status.lock().applied).collect()
@@ -70,7 +70,7 @@ impl Shared {
         shards.max().unwrap_or_default()
     }
 
-    /// The newest global snapshot that a shard has passed, or all have.
+    /// Returns the newest global snapshot that the given shard has passed, or that all shards have passed.
     pub fn passed(&self, shard: Option<ShardId>) -> u64 {
         match shard {
             Some(shard) => self.lock(shard).snapshot,
@@ -81,9 +81,9 @@ impl Shared {
         }
     }
 
-    /// Whether requests can be taken.
+    /// Returns whether the server accepts requests.
     pub fn is_ready(&self) -> bool {
-        // All shards come back together.
+        // All shards recover together, so checking the first is enough.
         let status = self.lock(ShardId::default());
         matches!(status.phase.as_str(), "join" | "serving")
     }

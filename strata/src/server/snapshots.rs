@@ -1,9 +1,9 @@
-//! Global snapshots: the server that leads the first shard begins them, by interval or when it is asked to.
+//! Global snapshots. The leader of the first shard starts them, periodically or on request.
 //!
-//! Their numbers are the time in milliseconds since 1970, or one more than that of the last one where a clock is behind.
+//! A snapshot's number is the Unix time in milliseconds, or the previous number plus one if the clock is behind.
 
-use super::http::Door;
-use super::jobs::{Ended, Jobs};
+use super::http::AppState;
+use super::jobs::{Jobs, Stopped};
 use super::shared::Shared;
 use super::storage::now_ms;
 use crate::api::ApiError;
@@ -13,26 +13,26 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Until all shards have passed one.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Between two looks at the shards.
-const LOOK: Duration = Duration::from_millis(2);
+/// Timeout for all shards to pass a snapshot.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval between polls of the shards.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Begins one with a higher number than `after`, and returns it.
-pub(super) fn begin(jobs: &Jobs, after: u64) -> Result<u64, Ended> {
+/// Starts a snapshot and returns its number, which is higher than `after`.
+pub(super) fn begin(jobs: &Jobs, after: u64) -> Result<u64, Stopped> {
     let number = now_ms().max(after + 1);
     jobs.to_all(|| Input::Snapshot(number))?;
     Ok(number)
 }
 
-/// Begins one every so often, unless nothing was written since.
+/// Starts a snapshot at each interval in which something was written.
 pub async fn order(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
     let mut before: Vec<u64> = Vec::new();
     let mut ordered = false;
     loop {
         sleep(every).await;
         let applied = shared.applied();
-        // The last one has put an entry into the log of each shard.
+        // The previous snapshot itself added one entry to each shard's log.
         let own = u64::from(ordered);
         let idle = before.len() == applied.len()
             && before
@@ -47,41 +47,47 @@ pub async fn order(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
     }
 }
 
-/// Takes one now; returns its number when all shards have passed it.
-pub(super) async fn take(door: &Door) -> Result<u64, ApiError> {
+/// Takes a snapshot now, and returns its number once all shards have passed it.
+pub(super) async fn take(app: &AppState) -> Result<u64, ApiError> {
     let refused = |code, definite, message| ApiError {
-        leader: door.shared.lock(ShardId(0)).leader.clone(),
+        leader: app.shared.lock(ShardId(0)).leader.clone(),
         ..ApiError::new(code, definite, message)
     };
-    if door.layout.shards() == 1 {
+    if app.layout.shards() == 1 {
         let message = "there is one shard: every entry of its log is a consistent point";
         return Err(refused("bad-request", true, message));
     }
-    if !door.shared.leads_first() {
+    if !app.shared.leads_first() {
         let message = "the leader of the first shard takes global snapshots";
         return Err(refused("not-leader", true, message));
     }
-    let number = begin(&door.jobs, door.shared.newest_snapshot())
+    let number = begin(&app.jobs, app.shared.newest_snapshot())
         .map_err(|_| refused("no-answer", false, "the server is stopping"))?;
-    await_passed(&door.shared, None, number, PATIENCE)
+    await_passed(&app.shared, None, number, TIMEOUT)
         .await
         .then_some(number)
-        .ok_or_else(|| refused("timeout", false, "not all shards have passed it in time"))
+        .ok_or_else(|| {
+            refused(
+                "timeout",
+                false,
+                "not all shards passed the snapshot in time",
+            )
+        })
 }
 
-/// Waits until a shard, or all, have passed this snapshot; false if that takes too long.
+/// Waits until the given shard, or every shard, has passed a snapshot. Returns false on timeout.
 pub(super) async fn await_passed(
     shared: &Shared,
     shard: Option<ShardId>,
     number: u64,
-    patience: Duration,
+    max_wait: Duration,
 ) -> bool {
-    let end = Instant::now() + patience;
+    let end = Instant::now() + max_wait;
     while shared.passed(shard) < number {
         if Instant::now() >= end {
             return false;
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     true
 }

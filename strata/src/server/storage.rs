@@ -1,4 +1,4 @@
-//! The thread that writes the log: everything that waits is appended together and synced once (group commit).
+//! The log writer thread. All pending batches are appended together and synced once (group commit).
 
 use super::config::SyncPolicy;
 use super::jobs::Jobs;
@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// After so long without work, the log says that all of it was synced.
+/// Idle time after which a record is written to mark the log as fully synced.
 const IDLE: Duration = Duration::from_millis(50);
 
-/// A shard writes a checkpoint for the others' sake if that is so many times smaller than its even share of the log: one that is
-/// written to like the others goes by its own triggers.
-const LEAST_GAIN: u64 = 2;
+/// A shard that blocks compaction takes a checkpoint if that is this many times smaller than its even share of the log.
+/// A shard with an average write rate therefore just follows its own triggers.
+const MIN_GAIN: u64 = 2;
 
-/// Between two requests to a shard to let the log go.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+/// Interval between requests to a shard to release the log.
+const RELEASE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 enum LogWork {
     Effect(ShardId, Effect),
@@ -29,24 +29,25 @@ enum LogWork {
     },
 }
 
-/// Hands work to the thread.
+/// Sends work to the log writer thread.
 #[derive(Clone)]
 pub struct Storage(Sender<LogWork>);
 
 impl Storage {
-    /// Has a batch stored, or the log cut.
+    /// Queues a batch or a truncation.
     pub fn write(&self, shard: ShardId, effect: Effect) {
-        // The thread ends only with the process.
+        // The thread runs until the process exits.
         let _ = self.0.send(LogWork::Effect(shard, effect));
     }
 
-    /// Ends the thread when all is durable, and with it that everything applied is committed.
+    /// Records the applied indexes as committed, syncs the log and stops the thread.
     pub fn stop(&self, applied: Vec<(ShardId, Index)>, done: Sender<()>) {
         let _ = self.0.send(LogWork::Stop { applied, done });
     }
 }
 
-/// `limit`: bytes of the log from which on a shard that holds up the others must write a checkpoint, whatever it costs.
+/// Starts the thread. Once the log reaches `limit` bytes, a shard that blocks compaction must take a checkpoint
+/// whatever its size.
 pub fn start(
     log: DeltaLog,
     policy: SyncPolicy,
@@ -65,11 +66,11 @@ pub fn start(
         unsynced: false,
         last_sync: Instant::now(),
         marked: false,
-        asked: Instant::now(),
+        last_release_request: Instant::now(),
     };
     thread("log", move || {
         if let Err(error) = writer.run(&queue) {
-            let error = ServerError::Stopped(format!("the log can't be written: {error}"));
+            let error = ServerError::Stopped(format!("failed to write the log: {error}"));
             let _ = fatal.send(Err(error));
         }
     })?;
@@ -80,29 +81,29 @@ struct Writer {
     log: DeltaLog,
     policy: SyncPolicy,
     limit: u64,
-    /// Checkpoints give way to what is written here.
+    /// Time of the last log write, which checkpoint writes yield to.
     writes: LastWrite,
     jobs: Jobs,
     unsynced: bool,
     last_sync: Instant,
-    /// The log says that all of it was synced.
+    /// Whether the log is marked as fully synced.
     marked: bool,
-    /// When a shard was last asked to let the log go.
-    asked: Instant,
+    /// When a shard was last asked to release the log.
+    last_release_request: Instant,
 }
 
 impl Writer {
     fn run(&mut self, queue: &Receiver<LogWork>) -> Result<(), LogError> {
         loop {
-            let patience = match self.policy {
+            let timeout = match self.policy {
                 SyncPolicy::Interval(span) if self.unsynced => {
                     span.saturating_sub(self.last_sync.elapsed())
                 }
                 _ if self.marked && self.log.held_up_by().is_empty() => Duration::from_secs(3_600),
-                _ if self.marked => ASK_AGAIN,
+                _ if self.marked => RELEASE_RETRY_INTERVAL,
                 _ => IDLE,
             };
-            let first = match queue.recv_timeout(patience) {
+            let first = match queue.recv_timeout(timeout) {
                 Ok(work) => Some(work),
                 Err(RecvTimeoutError::Timeout) => {
                     if !self.marked {
@@ -119,7 +120,7 @@ impl Writer {
         }
     }
 
-    /// Does all that waits, with one sync; true if that was the last.
+    /// Does all pending work with a single sync. Returns true if the thread should stop.
     fn work(&mut self, waiting: impl Iterator<Item = LogWork>) -> Result<bool, LogError> {
         let (mut wrote, mut truncated, mut stop) = (false, false, None);
         // The last batch of each shard.
@@ -147,7 +148,7 @@ impl Writer {
                     self.log.cover(shard, covered);
                     truncated = true;
                 }
-                LogWork::Effect(_, other) => unreachable!("{other:?} is for others"),
+                LogWork::Effect(_, other) => unreachable!("{other:?} is not a log effect"),
                 LogWork::Stop { applied, done } => stop = Some((applied, done)),
             }
         }
@@ -187,29 +188,30 @@ impl Writer {
             let _ = done.send(());
             return Ok(true);
         }
-        self.ask_for_release();
+        self.request_release();
         Ok(false)
     }
 
-    /// Where several shards share the log, one that is seldom written to must not keep what the others wrote.
-    fn ask_for_release(&mut self) {
-        if self.asked.elapsed() < ASK_AGAIN {
+    /// Asks shards to release the shared log, so that a rarely written shard does not pin the other shards' entries.
+    fn request_release(&mut self) {
+        if self.last_release_request.elapsed() < RELEASE_RETRY_INTERVAL {
             return;
         }
-        self.asked = Instant::now();
+        self.last_release_request = Instant::now();
         let bytes = self.log.bytes();
         for shard in self.log.held_up_by() {
-            let worth = match bytes >= self.limit {
-                true => u64::MAX,
-                false => bytes / LEAST_GAIN / self.log.shards(),
+            let worth = if bytes >= self.limit {
+                u64::MAX
+            } else {
+                bytes / MIN_GAIN / self.log.shards()
             };
-            // It answers by a truncation, if it can.
+            // The shard responds with a truncation if it can.
             let _ = self.jobs.input(shard, Input::ReleaseLog { worth });
         }
     }
 }
 
-/// Milliseconds since 1970.
+/// Returns the Unix time in milliseconds.
 pub fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

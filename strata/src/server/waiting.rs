@@ -1,7 +1,7 @@
-//! Requests that wait for the replica, and the way of their answers.
+//! Limits the number of pending requests and delivers their responses.
 //!
-//! A request counts until the replica has answered it, or has learnt that nobody waits for the answer any more. Whoever
-//! holds it counts it, by a value: a handler may be dropped at any point, as its client may leave at any time.
+//! A request counts until the replica has responded or has learned that the client is gone. The count is held by a
+//! guard, because a handler can be dropped at any point when its client disconnects.
 
 use crate::api::limits::MAX_WAITING;
 use crate::api::{Answer, ApiError};
@@ -10,29 +10,29 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
-/// How many wait. Clones share the count.
+/// The number of pending requests. Clones share the count.
 #[derive(Clone, Default)]
 pub struct Waiting(Arc<AtomicU64>);
 
-/// One of them.
-pub struct Turn(Arc<AtomicU64>);
+/// A guard that counts as one pending request.
+pub struct Permit(Arc<AtomicU64>);
 
-/// Where the answer to a request goes.
+/// The sending side of a request's response channel.
 pub struct Reply {
     pub ticket: Ticket,
     sender: oneshot::Sender<Result<Answer, ApiError>>,
-    _turn: Option<Turn>,
+    _permit: Option<Permit>,
 }
 
-/// Where it comes from.
-pub type Answered = oneshot::Receiver<Result<Answer, ApiError>>;
+/// The receiving side of a request's response channel.
+pub type ResponseReceiver = oneshot::Receiver<Result<Answer, ApiError>>;
 
 impl Waiting {
-    /// `None`: too many wait already.
-    pub fn begin(&self) -> Option<Turn> {
-        // Counted first, so that no two take the last turn.
-        let turn = Turn(self.0.clone());
-        (self.0.fetch_add(1, Ordering::Relaxed) < MAX_WAITING).then_some(turn)
+    /// Counts a new request, or returns `None` if the limit is reached.
+    pub fn begin(&self) -> Option<Permit> {
+        // Increment before checking, so that two requests cannot both take the last slot.
+        let permit = Permit(self.0.clone());
+        (self.0.fetch_add(1, Ordering::Relaxed) < MAX_WAITING).then_some(permit)
     }
 
     pub fn count(&self) -> u64 {
@@ -40,31 +40,31 @@ impl Waiting {
     }
 }
 
-impl Drop for Turn {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl Reply {
-    /// Operators' requests are few and have no turn.
-    pub fn new(turn: Option<Turn>) -> (Self, Answered) {
+    /// Creates a response channel. Admin requests are rare and need no permit.
+    pub fn new(permit: Option<Permit>) -> (Self, ResponseReceiver) {
         static NEXT_TICKET: AtomicU64 = AtomicU64::new(1);
-        let (sender, answered) = oneshot::channel();
+        let (sender, response_rx) = oneshot::channel();
         let reply = Self {
             ticket: NEXT_TICKET.fetch_add(1, Ordering::Relaxed),
             sender,
-            _turn: turn,
+            _permit: permit,
         };
-        (reply, answered)
+        (reply, response_rx)
     }
 
-    pub fn send(self, answer: Result<Answer, ApiError>) {
-        // The client may have gone.
-        let _ = self.sender.send(answer);
+    pub fn send(self, response: Result<Answer, ApiError>) {
+        // The client may have disconnected.
+        let _ = self.sender.send(response);
     }
 
-    /// Nobody waits for it any more.
+    /// Returns whether the client has stopped waiting.
     pub fn is_abandoned(&self) -> bool {
         self.sender.is_closed()
     }
@@ -75,12 +75,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_counts_until_its_reply_is_gone_whoever_left() {
+    fn a_request_counts_until_its_reply_is_dropped() {
         let waiting = Waiting::default();
-        let (reply, answered) = Reply::new(waiting.begin());
+        let (reply, response_rx) = Reply::new(waiting.begin());
         assert_eq!(waiting.count(), 1);
         assert!(!reply.is_abandoned());
-        drop(answered);
+        drop(response_rx);
         assert!(reply.is_abandoned());
         assert_eq!(waiting.count(), 1);
         drop(reply);
@@ -88,13 +88,13 @@ mod tests {
     }
 
     #[test]
-    fn a_request_too_many_is_refused_and_does_not_count() {
+    fn a_request_over_the_limit_is_rejected_and_not_counted() {
         let waiting = Waiting::default();
-        let turns: Vec<Turn> = (0..MAX_WAITING).map_while(|_| waiting.begin()).collect();
-        assert_eq!(turns.len() as u64, MAX_WAITING);
+        let permits: Vec<Permit> = (0..MAX_WAITING).map_while(|_| waiting.begin()).collect();
+        assert_eq!(permits.len() as u64, MAX_WAITING);
         assert!(waiting.begin().is_none());
         assert_eq!(waiting.count(), MAX_WAITING);
-        drop(turns);
+        drop(permits);
         assert!(waiting.begin().is_some());
     }
 }

@@ -1,20 +1,20 @@
-//! Messages between servers as bytes on a connection.
+//! The wire protocol between servers.
 //!
 //! ```text
 //! hello    "STRATAP4" | id of the sender u64 | id of the receiver u64 | length u16 | address of the sender
 //! frame    length u32 | crc32c u32 | message (postcard)
 //! ```
-//! Servers with several shards say "STRATAP5", and behind the address how the keys are divided, as u64 ([`Layout::fingerprint`]);
-//! behind a message they say its shard, as u16, unless that is the first.
+//! A server with several shards sends "STRATAP5" and appends its [`Layout::fingerprint`] to the address as a u64. It
+//! appends the shard number to each message as a u16, except for the first shard.
 //!
-//! A connection carries messages one way only, from the server that dialled it. Its first frame tells the sender's
-//! cluster, if the sender knows it: a message without effect, and behind it the name as u64. Programs from before there
-//! were names pass over what stands behind a message.
+//! A connection carries messages in one direction, from the server that dialled it. If the sender knows its cluster ID,
+//! the first frame is a no-op message followed by the ID as a u64. Versions that predate cluster IDs ignore the bytes
+//! after a message.
 //!
-//! In the same way a frame tells the sender's [`Standing`] in a shard, before the first message and whenever it has changed:
+//! The sender's [`Standing`] in a shard is sent the same way, before the first message and whenever it changes:
 //! `shard u16 | flags u8: 1 has a lineage, 2 has a cluster, 4 overloaded | lineage u64 | cluster u64`.
 //!
-//! A hello from and to server 0 asks which cluster runs here. The answer is its name as u64, or none.
+//! A hello from and to server 0 queries the cluster ID. The response is the ID as a u64, or nothing if there is none.
 
 use crate::raft::Message;
 use crate::replica::Standing;
@@ -27,18 +27,18 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 const MAGIC: &[u8; 8] = b"STRATAP4";
 const SHARDED_MAGIC: &[u8; 8] = b"STRATAP5";
-/// A longer frame is not believed.
+/// Maximum frame length. A longer one is treated as corrupt.
 const MAX_FRAME: usize = 64 << 20;
 const STANDING_BYTES: usize = 19;
 
-/// How a connection begins.
+/// The first message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     pub from: ServerId,
     pub to: ServerId,
-    /// Where the sender is reached, if it knows: the receiver may never have heard of it.
+    /// The sender's peer address, if it knows it. The receiver may not know the sender yet.
     pub address: String,
-    /// The fingerprint of how the sender divides the keys; 0: not at all.
+    /// Fingerprint of the sender's shard layout, or 0 for a single shard.
     pub layout: u64,
 }
 
@@ -50,7 +50,7 @@ pub fn hello(hello: &Hello) -> Vec<u8> {
     let mut bytes = magic.to_vec();
     bytes.put_u64_le(hello.from.0);
     bytes.put_u64_le(hello.to.0);
-    // What does not fit is no address.
+    // Anything too long for the length field is not a valid address, and is omitted.
     let address = hello.address.as_bytes();
     let length = u16::try_from(address.len()).unwrap_or(0);
     bytes.put_u16_le(length);
@@ -71,7 +71,7 @@ pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hel
     let mut address = vec![0; stream.read_u16_le().await?.into()];
     stream.read_exact(&mut address).await?;
     let address =
-        String::from_utf8(address).map_err(|_| broken("the sender's address is no text"))?;
+        String::from_utf8(address).map_err(|_| broken("the sender's address is not UTF-8"))?;
     let layout = match &magic {
         MAGIC => 0,
         _ => stream.read_u64_le().await?,
@@ -88,13 +88,13 @@ fn broken(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// What a frame says.
+/// The contents of a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
     Message(ShardId, Message),
     /// The sender belongs to this cluster.
     Cluster(ClusterId),
-    /// Holds for the messages of this shard that follow.
+    /// Applies to the following messages of this shard.
     Standing(ShardId, Standing),
 }
 
@@ -106,7 +106,7 @@ pub fn encode(shard: ShardId, message: &Message, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a frame that tells the sender's cluster.
+/// Appends a frame with the sender's cluster ID.
 pub fn encode_cluster(cluster: ClusterId, out: &mut Vec<u8>) {
     encode_with(&Message::NOTHING, &cluster.0.to_le_bytes(), out);
 }
@@ -117,30 +117,30 @@ pub fn encode_standing(shard: ShardId, standing: Standing, out: &mut Vec<u8>) {
         cluster,
         overloaded,
     } = standing;
-    let mut behind = shard.0.to_le_bytes().to_vec();
-    behind.put_u8(
+    let mut trailer = shard.0.to_le_bytes().to_vec();
+    trailer.put_u8(
         u8::from(lineage.is_some()) | u8::from(cluster.is_some()) << 1 | u8::from(overloaded) << 2,
     );
-    behind.put_u64_le(lineage.unwrap_or_default().0);
-    behind.put_u64_le(cluster.map_or(0, |cluster| cluster.0));
-    encode_with(&Message::NOTHING, &behind, out);
+    trailer.put_u64_le(lineage.unwrap_or_default().0);
+    trailer.put_u64_le(cluster.map_or(0, |cluster| cluster.0));
+    encode_with(&Message::NOTHING, &trailer, out);
 }
 
-fn decode_standing(mut behind: &[u8]) -> Frame {
-    let (shard, flags) = (ShardId(behind.get_u16_le()), behind.get_u8());
+fn decode_standing(mut trailer: &[u8]) -> Frame {
+    let (shard, flags) = (ShardId(trailer.get_u16_le()), trailer.get_u8());
     let standing = Standing {
-        lineage: (flags & 1 != 0).then_some(Lineage(behind.get_u64_le())),
-        cluster: (flags & 2 != 0).then_some(ClusterId(behind.get_u64_le())),
+        lineage: (flags & 1 != 0).then_some(Lineage(trailer.get_u64_le())),
+        cluster: (flags & 2 != 0).then_some(ClusterId(trailer.get_u64_le())),
         overloaded: flags & 4 != 0,
     };
     Frame::Standing(shard, standing)
 }
 
-fn encode_with(message: &Message, behind: &[u8], out: &mut Vec<u8>) {
+fn encode_with(message: &Message, trailer: &[u8], out: &mut Vec<u8>) {
     let start = out.len();
     out.extend_from_slice(&[0; 8]);
     *out = postcard::to_extend(message, std::mem::take(out)).expect("messages are plain data");
-    out.extend_from_slice(behind);
+    out.extend_from_slice(trailer);
     let payload = &out[start + 8..];
     let (len, crc) = (payload.len() as u32, crc32c::crc32c(payload));
     let mut head = &mut out[start..start + 8];
@@ -159,17 +159,17 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
     let mut payload = vec![0; len];
     stream.read_exact(&mut payload).await?;
     if crc32c::crc32c(&payload) != crc {
-        return Err(broken("the frame's checksum differs"));
+        return Err(broken("frame checksum mismatch"));
     }
-    let (message, behind) =
+    let (message, trailer) =
         postcard::take_from_bytes(&payload).map_err(|error| broken(&error.to_string()))?;
-    if let Ok(name) = behind.try_into() {
+    if let Ok(name) = trailer.try_into() {
         return Ok(Frame::Cluster(ClusterId(u64::from_le_bytes(name))));
     }
-    if behind.len() == STANDING_BYTES {
-        return Ok(decode_standing(behind));
+    if trailer.len() == STANDING_BYTES {
+        return Ok(decode_standing(trailer));
     }
-    let shard = behind.try_into().map_or(0, u16::from_le_bytes);
+    let shard = trailer.try_into().map_or(0, u16::from_le_bytes);
     Ok(Frame::Message(ShardId(shard), message))
 }
 
@@ -180,15 +180,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_hello_survives_a_round_trip_and_another_protocol_is_refused() {
-        let said = Hello {
+        let sent = Hello {
             from: ServerId(1),
             to: ServerId(2),
             address: "host:7000".into(),
             layout: 0,
         };
-        let mut bytes = hello(&said);
-        assert_eq!(read_hello(&mut bytes.as_slice()).await.unwrap(), said);
-        let sharded = Hello { layout: 9, ..said };
+        let mut bytes = hello(&sent);
+        assert_eq!(read_hello(&mut bytes.as_slice()).await.unwrap(), sent);
+        let sharded = Hello { layout: 9, ..sent };
         let with_shards = hello(&sharded);
         assert_eq!(
             read_hello(&mut with_shards.as_slice()).await.unwrap(),
@@ -238,10 +238,10 @@ mod tests {
     }
 
     #[test]
-    fn programs_without_names_of_clusters_read_a_message_without_effect() {
+    fn versions_without_cluster_ids_decode_a_no_op_message() {
         let mut bytes = Vec::new();
         encode_cluster(ClusterId(9), &mut bytes);
-        // As they do: whatever follows the message is left over.
+        // Decode as earlier versions do, ignoring the bytes after the message.
         let message: Message = postcard::from_bytes(&bytes[8..]).unwrap();
         assert_eq!(message, Message::ReadIndexReply { id: 0, index: 0 });
     }

@@ -1,5 +1,6 @@
-//! A data folder of several shards: the file `SHARDS` says how the keys are divided. The first shard has its checkpoints
-//! where those of a single one are, each other one in a folder of its own. Folders without this file have one shard.
+//! The layout of a data directory with several shards. The `SHARDS` file records the shard bounds; without it there is
+//! one shard. The first shard keeps its checkpoints in the top-level directory, and each other shard in its own
+//! subdirectory.
 
 use super::Layout;
 use crate::disk::{Disk, Within, line};
@@ -25,19 +26,19 @@ pub enum FolderError {
     #[error("{NAME}: corrupt: {0}")]
     Corrupt(String),
     #[error(
-        "it has {found}, and {wanted} asked for; nothing was changed. Start the server with the shards that the folder \
-         has, or begin a new cluster and copy the keys to it (`/v1/scan` reads them)",
-        found = .found, wanted = asked(.wanted)
+        "it has {found}, and {wanted} asked for; nothing was changed. Start the server with the shards that the directory \
+         has, or create a new cluster and copy the keys to it (`/v1/scan` reads them)",
+        found = .found, wanted = with_verb(.wanted)
     )]
     Other { found: Layout, wanted: Layout },
 }
 
-fn asked(layout: &Layout) -> String {
+fn with_verb(layout: &Layout) -> String {
     let verb = if layout.shards() == 1 { "is" } else { "are" };
     format!("{layout} {verb}")
 }
 
-/// How the keys of this folder are divided.
+/// Reads the shard layout of a data directory.
 pub fn read(disk: &dyn Disk) -> Result<Layout, FolderError> {
     let known = VERSION..=VERSION;
     let stored: Option<Stored> =
@@ -49,13 +50,13 @@ pub fn read(disk: &dyn Disk) -> Result<Layout, FolderError> {
     Ok(layout?.unwrap_or_default())
 }
 
-/// Divides a new folder so, and refuses one that is divided otherwise.
+/// Records the layout of a new directory, or checks that an existing directory has it.
 pub fn divide(disk: &dyn Disk, wanted: &Layout, is_new: bool) -> Result<(), FolderError> {
     let found = read(disk)?;
     if found == *wanted {
         return Ok(());
     }
-    // One that a crash left before anything was in it may say anything.
+    // A directory without data may be left over from a crash, so its layout can be overwritten.
     if !is_new {
         let wanted = wanted.clone();
         return Err(FolderError::Other { found, wanted });
@@ -68,7 +69,7 @@ pub fn divide(disk: &dyn Disk, wanted: &Layout, is_new: bool) -> Result<(), Fold
     line::replace(disk, NAME, &json, true).map_err(FolderError::Io)
 }
 
-/// The part of a data folder that holds a shard's checkpoints.
+/// Opens the directory that holds a shard's checkpoints, creating it if necessary.
 pub fn of_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Disk>> {
     match name(shard) {
         None => Ok(disk.clone()),
@@ -76,7 +77,7 @@ pub fn of_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Disk
     }
 }
 
-/// The same, for reading only.
+/// Like [`of_shard`], but does not create the directory.
 pub fn look_at_shard(disk: &dyn Disk, shard: ShardId) -> Within<&dyn Disk> {
     Within::of(disk, &name(shard).unwrap_or_default())
 }
@@ -91,7 +92,7 @@ mod tests {
     use crate::disk::SimDisk;
 
     #[test]
-    fn a_folder_keeps_its_shards_and_refuses_others() {
+    fn a_directory_keeps_its_layout_and_rejects_a_different_one() {
         let disk = SimDisk::new();
         let (two, four) = (Layout::even(2).unwrap(), Layout::even(4).unwrap());
         assert_eq!(read(&disk).unwrap(), Layout::default());

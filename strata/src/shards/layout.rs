@@ -1,11 +1,11 @@
-//! Which shard a key belongs to, and so which a request is for.
+//! Maps keys and requests to shards.
 
 use super::MAX_SHARDS;
 use crate::api::{KvOp, Scan};
 use crate::types::ShardId;
 use std::fmt;
 
-/// How the keys are divided: by their first bytes, in order. The same on all servers.
+/// A partition of the key space into ordered ranges. Must be the same on all servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
     /// The first key of each shard but the first.
@@ -14,27 +14,27 @@ pub struct Layout {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LayoutError {
-    #[error("{0} shards: 1 to {MAX_SHARDS} are possible")]
+    #[error("{0} shards: the number must be from 1 to {MAX_SHARDS}")]
     Count(usize),
-    #[error("the bounds {0:?} and {1:?}: each must come after the one before it")]
+    #[error("the bounds {0:?} and {1:?} are not in ascending order")]
     Order(String, String),
 }
 
-/// Whom a request is for.
+/// The shards that a request refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     One(ShardId),
-    /// Each of them.
+    /// Every shard.
     All,
-    /// Its keys belong to these two, and perhaps to more.
+    /// The keys span at least these two shards.
     Apart(ShardId, ShardId),
 }
 
-/// What keys begin with, as far as anybody can guess.
-const FIRST: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+/// The characters that keys are assumed to start with.
+const ALPHABET: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 impl Layout {
-    /// Shards that begin at these keys, and one before them.
+    /// Creates a layout with a shard starting at each bound, and one before the first.
     pub fn with_bounds(bounds: Vec<String>) -> Result<Self, LayoutError> {
         if bounds.len() >= MAX_SHARDS {
             return Err(LayoutError::Count(bounds.len() + 1));
@@ -49,15 +49,15 @@ impl Layout {
         Ok(Self { bounds })
     }
 
-    /// So many shards, of equal shares if keys begin with letters and digits, each equally often.
+    /// Creates a layout whose shards are equally large if keys start with uniformly distributed letters and digits.
     pub fn even(shards: usize) -> Result<Self, LayoutError> {
         if !(1..=MAX_SHARDS).contains(&shards) {
             return Err(LayoutError::Count(shards));
         }
-        let pairs = FIRST.len() * FIRST.len();
+        let pairs = ALPHABET.len() * ALPHABET.len();
         let bound = |shard: usize| {
             let at = shard * pairs / shards;
-            let letters = [FIRST[at / FIRST.len()], FIRST[at % FIRST.len()]];
+            let letters = [ALPHABET[at / ALPHABET.len()], ALPHABET[at % ALPHABET.len()]];
             letters.map(char::from).iter().collect()
         };
         Self::with_bounds((1..shards).map(bound).collect())
@@ -80,12 +80,12 @@ impl Layout {
         ShardId(before as u16)
     }
 
-    /// The first key after this shard's; `None`: it has the last ones.
+    /// Returns the first key of the next shard, or `None` for the last shard.
     pub fn end_of(&self, shard: ShardId) -> Option<&str> {
         self.bounds.get(shard.place()).map(String::as_str)
     }
 
-    /// Equal for equal layouts.
+    /// Returns a hash of the layout.
     pub fn fingerprint(&self) -> u64 {
         let crc = self.bounds.iter().fold(0, |crc, bound| {
             let crc = crc32c::crc32c_append(crc, &(bound.len() as u32).to_le_bytes());
@@ -108,7 +108,7 @@ impl Layout {
         }
     }
 
-    /// Ends a scan where its shard does; returns the key to go on from, if the scan wanted more.
+    /// Limits a scan to its shard. Returns the key to continue from if the scan extended further.
     pub fn clip(&self, scan: &mut Scan) -> Option<String> {
         let end = self.end_of(self.shard_of(&scan.from))?;
         if scan.to.as_deref().is_some_and(|to| to <= end) {
@@ -119,7 +119,7 @@ impl Layout {
     }
 }
 
-/// `3 shards, from "g", from "p"`.
+/// Formats the layout as, for example, `3 shards, bounds g,p`.
 impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.shards() {
@@ -162,20 +162,20 @@ mod tests {
             let layout = Layout::even(shards).unwrap();
             assert_eq!(layout.shards(), shards);
             let mut keys = vec![0; shards];
-            for one in FIRST {
-                for two in FIRST {
+            for one in ALPHABET {
+                for two in ALPHABET {
                     let key = String::from_utf8(vec![*one, *two, b'x']).unwrap();
                     keys[layout.shard_of(&key).place()] += 1;
                 }
             }
-            let (least, most) = (keys.iter().min().unwrap(), keys.iter().max().unwrap());
-            assert!(most - least <= 1, "{shards}: {keys:?}");
+            let (smallest, largest) = (keys.iter().min().unwrap(), keys.iter().max().unwrap());
+            assert!(largest - smallest <= 1, "{shards}: {keys:?}");
         }
         assert!(Layout::even(0).is_err() && Layout::even(MAX_SHARDS + 1).is_err());
     }
 
     #[test]
-    fn bounds_out_of_order_are_named() {
+    fn unordered_bounds_are_reported() {
         for (bounds, named) in [
             (vec!["b", "a"], "\"b\" and \"a\""),
             (vec![""], "\"\" and \"\""),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_ends_with_its_shard_and_says_where_to_go_on() {
+    fn a_scan_stops_at_its_shard_and_returns_the_next_key() {
         let layout = layout(&["g", "p"]);
         for (from, to, clipped, next) in [
             ("a", None, Some("g"), Some("g")),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn layouts_that_differ_have_other_fingerprints() {
+    fn different_layouts_have_different_fingerprints() {
         let all = [
             layout(&[]),
             layout(&["a"]),

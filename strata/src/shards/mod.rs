@@ -1,13 +1,13 @@
-//! Shards: the keys are divided by their order, and each part is a Raft group of its own on the same servers.
+//! Range sharding. Each shard is a separate Raft group, and all of them run on the same servers.
 //!
-//! Each shard has its pages and checkpoints, the log is one for all ([`crate::log`]). [`layout`] says which key is whose,
-//! [`folder`] what a data folder of several shards looks like. A transaction belongs to one shard; a scan ends where the
-//! next shard begins.
+//! Each shard has its own pages and checkpoints, but all share one log ([`crate::log`]). [`layout`] maps keys to
+//! shards, and [`folder`] describes a data directory with several shards. A transaction is confined to one shard, and a
+//! scan stops at the shard boundary.
 
 pub mod folder;
 pub mod layout;
 
 pub use layout::{Layout, Place};
 
-/// More are refused: each costs heartbeats and memory.
+/// Maximum number of shards. Each costs heartbeats and memory.
 pub const MAX_SHARDS: usize = 256;

@@ -1,13 +1,14 @@
-//! What a replica wants done with checkpoints and images: the same for the program, which has threads for it, and for the
-//! simulation.
+//! Executes a replica's checkpoint and snapshot effects. Shared by the server, which runs them on worker threads, and
+//! the simulation.
 
 use crate::checkpoint::{CheckpointError, Checkpoints, Pace};
 use crate::replica::{Effect, Input};
 use crate::transfer::Captures;
 use crate::types::SnapshotMeta;
 
-/// Writes a checkpoint, or takes in what a leader sends; returns the answer. An error is the end of the server: its disk fails, or
-/// it would write a wrong checkpoint.
+/// Writes a checkpoint, or stages or installs a leader's snapshot, and returns the result as the replica's next input.
+///
+/// An error is fatal to the server: either the disk has failed or the checkpoint would be wrong.
 pub fn write(
     checkpoints: &mut Checkpoints,
     effect: Effect,
@@ -28,13 +29,13 @@ pub fn write(
                 oldest: checkpoints.manifest().oldest(),
                 millis: 0.0,
             }),
-            // The replica has noticed it, too, or will.
+            // The replica detects the corrupt state by itself.
             Err(_) if captured.broken().is_some() => Ok(Input::CheckpointRefused),
             Err(error) => Err(error),
         },
-        Effect::Stage(piece) => {
-            let (meta, base) = (piece.meta.clone(), piece.base);
-            match checkpoints.stage(piece) {
+        Effect::Stage(chunk) => {
+            let (meta, base) = (chunk.meta.clone(), chunk.base);
+            match checkpoints.stage(chunk) {
                 Ok(reached) => Ok(Input::Staged {
                     target: meta.index,
                     base,
@@ -56,11 +57,11 @@ pub fn write(
             }),
             Err(error) => refused(meta, error),
         },
-        other => unreachable!("{other:?} is for others"),
+        other => unreachable!("{other:?} is not a checkpoint effect"),
     }
 }
 
-/// Not an image: the leader will be asked again, for everything.
+/// Reports an invalid snapshot, after which the follower requests a full one. I/O errors stay fatal.
 fn refused(meta: SnapshotMeta, error: CheckpointError) -> Result<Input, CheckpointError> {
     match error {
         CheckpointError::Io { .. } => Err(error),
@@ -71,10 +72,10 @@ fn refused(meta: SnapshotMeta, error: CheckpointError) -> Result<Input, Checkpoi
     }
 }
 
-/// Where memory is limited, what has to follow this answer: the new files have the state now.
-pub fn in_files(checkpoints: &mut Checkpoints, answer: &Input) -> Option<Input> {
+/// Returns the follow-up input that tells a replica with a memory limit that the new files now hold its state.
+pub fn in_files(checkpoints: &mut Checkpoints, result: &Input) -> Option<Input> {
     if !matches!(
-        answer,
+        result,
         Input::CheckpointWritten { .. } | Input::Installed { .. }
     ) {
         return None;
@@ -83,16 +84,19 @@ pub fn in_files(checkpoints: &mut Checkpoints, answer: &Input) -> Option<Input> 
     Some(Input::InFiles { files, index })
 }
 
-/// Holds states for transfers, lets them go, and reads pieces of them; only these are answered.
+/// Retains and releases captures for snapshot transfers, and reads chunks from them. Only reads produce an input.
 pub fn read(captures: &mut Captures, effect: Effect) -> Option<Input> {
     match effect {
         Effect::HoldCapture { transfer, capture } => captures.hold(transfer, *capture),
         Effect::KeepCaptures(transfers) => captures.keep(&transfers),
         Effect::ReadChunk(request) => {
-            let piece = captures.read(&request);
-            return Some(Input::ChunkRead { request, piece });
+            let chunk = captures.read(&request);
+            return Some(Input::ChunkRead {
+                request,
+                piece: chunk,
+            });
         }
-        other => unreachable!("{other:?} is for others"),
+        other => unreachable!("{other:?} is not a snapshot transfer effect"),
     }
     None
 }

@@ -1,7 +1,8 @@
-//! Whose data folder it is: the file `SERVER`, made when a server first starts on the folder.
+//! The `SERVER` file, which records the owner of a data directory. It is created when a server first starts there.
 //!
-//! A server that took another's folder would forget what it had promised and acknowledged. Folders without this file,
-//! of earlier versions or fresh from `strata restore`, belong to whoever starts on them first.
+//! A server that started on another server's directory would forget its own votes and acknowledgements. A directory
+//! without this file (from an earlier version or from `strata restore`) is claimed by the first server that starts on
+//! it.
 
 use crate::disk::{Disk, line};
 use crate::types::ServerId;
@@ -24,14 +25,14 @@ pub enum OwnerError {
     #[error("{NAME}: corrupt: {0}")]
     Corrupt(String),
     #[error(
-        "it belongs to server {owner}, and this is server {server}; nothing was changed. Name the folder of server \
+        "it belongs to server {owner}, and this is server {server}; nothing was changed. Pass the data directory of server \
          {server}, or an empty one",
         owner = .owner.0, server = .server.0
     )]
     Other { owner: ServerId, server: ServerId },
 }
 
-/// Whose folder it is; `None`: nobody's yet.
+/// Returns the owner of the directory, or `None` if it has none yet.
 pub fn read(disk: &dyn Disk) -> Result<Option<ServerId>, OwnerError> {
     let known = VERSION..=VERSION;
     let owner: Option<Owner> =
@@ -39,7 +40,7 @@ pub fn read(disk: &dyn Disk) -> Result<Option<ServerId>, OwnerError> {
     Ok(owner.map(|owner| owner.server))
 }
 
-/// Refuses the folder of another server; true if it belongs to nobody yet.
+/// Returns true if the directory has no owner yet. Fails if another server owns it.
 pub fn check(disk: &dyn Disk, server: ServerId) -> Result<bool, OwnerError> {
     match read(disk)? {
         None => Ok(true),
@@ -48,7 +49,7 @@ pub fn check(disk: &dyn Disk, server: ServerId) -> Result<bool, OwnerError> {
     }
 }
 
-/// From now on it is the folder of this server.
+/// Records `server` as the owner of the directory.
 pub fn write(disk: &dyn Disk, server: ServerId) -> Result<(), OwnerError> {
     let owner = Owner {
         version: VERSION,

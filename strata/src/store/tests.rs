@@ -29,7 +29,7 @@ fn start(disk: &SimDisk) -> Result<Recovered, StoreError> {
 }
 
 #[test]
-fn a_folder_of_several_shards_comes_back_as_it_was_divided() {
+fn a_sharded_directory_recovers_with_its_layout() {
     let disk = SimDisk::new();
     let policy = Policy {
         mode: Mode::Levels,
@@ -43,9 +43,9 @@ fn a_folder_of_several_shards_comes_back_as_it_was_divided() {
     let mut recovered = open(3).unwrap();
     let mut machines = vec![Machine::new(); 3];
     for at in 1..=30 {
-        for (place, machine) in machines.iter_mut().enumerate() {
-            // Each shard gets so many entries that it can be told from the others.
-            if at > 10 * (place as u64 + 1) {
+        for (shard_index, machine) in machines.iter_mut().enumerate() {
+            // Each shard gets a different number of entries, so that the shards can be distinguished.
+            if at > 10 * (shard_index as u64 + 1) {
                 continue;
             }
             let entry = Entry {
@@ -59,7 +59,7 @@ fn a_folder_of_several_shards_comes_back_as_it_was_divided() {
                 vote: None,
                 commit: at,
             };
-            let (log, shard) = (&mut recovered.log, ShardId(place as u16));
+            let (log, shard) = (&mut recovered.log, ShardId(shard_index as u16));
             log.append_to(shard, None, &[entry], Some(state), at)
                 .unwrap();
             log.sync().unwrap();
@@ -72,7 +72,7 @@ fn a_folder_of_several_shards_comes_back_as_it_was_divided() {
                     ..SnapshotMeta::default()
                 };
                 let plan = plan(Mode::Full, &[], 1, 1);
-                let checkpoints = &mut recovered.shards[place].checkpoints;
+                let checkpoints = &mut recovered.shards[shard_index].checkpoints;
                 checkpoints.write(&meta, &captured, plan, at).unwrap();
                 log.release(shard, at + 1, 0);
                 log.remove_released().unwrap();
@@ -93,7 +93,10 @@ fn a_folder_of_several_shards_comes_back_as_it_was_divided() {
         [(0, Some(10)), (15, Some(20)), (15, Some(30))]
     );
     for shards in [1, 2, 4] {
-        let error = open(shards).err().expect("it has three").to_string();
+        let error = open(shards)
+            .err()
+            .expect("the directory has three shards")
+            .to_string();
         assert!(error.contains("it has 3 shards"), "{error}");
     }
     open(3).unwrap();
@@ -104,14 +107,14 @@ fn put(at: u64) -> Command {
         origin: None,
         session: None,
         op: KvOp::Put {
-            // Many keys first, then one: a full checkpoint, then an increment.
+            // Many keys first, then a single key, which gives a full checkpoint followed by an incremental one.
             key: format!("k{}", at.min(40)),
             value: format!("{at} {}", "x".repeat(400)),
         },
     }
 }
 
-/// Entries 1 to 100 in several segments, checkpoints of 40 and 80.
+/// Creates a data directory with entries 1 to 100 in several segments, and checkpoints at 40 and 80.
 fn folder() -> SimDisk {
     let disk = SimDisk::new();
     let mut recovered = start(&disk).unwrap();
@@ -151,7 +154,7 @@ fn folder() -> SimDisk {
     disk
 }
 
-/// Every file with its content.
+/// Returns the name and contents of every file.
 fn content(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
     let mut all = Vec::new();
     for folder in ["", "checkpoint", "log", "archive"] {
@@ -174,7 +177,7 @@ fn last_segment(disk: &SimDisk) -> String {
 }
 
 #[track_caller]
-fn is_refused(disk: &SimDisk, expected: &str) {
+fn assert_rejected(disk: &SimDisk, expected: &str) {
     let before = content(disk);
     let error = start(disk).map(|_| ()).unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");
@@ -182,52 +185,52 @@ fn is_refused(disk: &SimDisk, expected: &str) {
 }
 
 #[test]
-fn a_folder_without_a_sound_manifest_is_refused_and_left_as_it_is() {
-    let whole = folder();
-    assert!(whole.list("checkpoint").unwrap().len() > 1);
-    let gone = whole.fork();
+fn a_directory_without_a_valid_manifest_is_rejected_unchanged() {
+    let intact = folder();
+    assert!(intact.list("checkpoint").unwrap().len() > 1);
+    let gone = intact.fork();
     gone.remove("MANIFEST").unwrap();
-    is_refused(&gone, "MANIFEST: missing, though there is checkpoint/F-");
+    assert_rejected(&gone, "MANIFEST: missing, though there is checkpoint/F-");
 
-    let log_only = whole.fork();
+    let log_only = intact.fork();
     log_only.remove("MANIFEST").unwrap();
     for file in log_only.list("checkpoint").unwrap() {
         log_only.remove(&format!("checkpoint/{file}")).unwrap();
     }
-    is_refused(&log_only, "MANIFEST: missing, though there is log/");
+    assert_rejected(&log_only, "MANIFEST: missing, though there is log/");
 
-    let broken = whole.fork();
+    let broken = intact.fork();
     assert!(broken.corrupt("MANIFEST", 20));
-    is_refused(&broken, "MANIFEST: corrupt at byte 0: the checksum differs");
+    assert_rejected(&broken, "MANIFEST: corrupt at byte 0: the checksum differs");
 
-    let emptied = whole.fork();
+    let emptied = intact.fork();
     emptied.create("MANIFEST").unwrap();
-    is_refused(&emptied, "MANIFEST: corrupt at byte 0: no checksum");
+    assert_rejected(&emptied, "MANIFEST: corrupt at byte 0: no checksum");
 
-    let newer = whole.fork();
+    let newer = intact.fork();
     let json = r#"{"version":9,"slots":["something new"]}"#;
     crate::disk::line::replace(&newer, "MANIFEST", json, true).unwrap();
-    is_refused(&newer, "version 9 is not known; versions 2 to 3 are");
+    assert_rejected(&newer, "version 9 is not known; versions 2 to 3 are");
 }
 
 #[test]
 fn an_old_manifest_beside_a_newer_state_removes_nothing() {
-    let whole = folder();
-    let manifest = whole.open("MANIFEST").unwrap();
+    let intact = folder();
+    let manifest = intact.open("MANIFEST").unwrap();
     let mut bytes = vec![0; manifest.length().unwrap() as usize];
     manifest.read_at(0, &mut bytes).unwrap();
     let json = std::str::from_utf8(&bytes).unwrap().lines().next().unwrap();
-    // As it was before the last checkpoint.
+    // Roll the manifest back to before the last checkpoint.
     let mut old: Manifest = serde_json::from_str(json).unwrap();
     let newest = old.files.pop().unwrap();
-    old.write(&whole).unwrap();
-    let error = start(&whole).map(|_| ()).unwrap_err().to_string();
+    old.write(&intact).unwrap();
+    let error = start(&intact).map(|_| ()).unwrap_err().to_string();
     assert!(error.contains("entries between are missing"), "{error}");
-    assert!(whole.open(&newest.name).is_ok());
+    assert!(intact.open(&newest.name).is_ok());
 }
 
 #[test]
-fn what_a_crash_left_half_made_is_removed_and_what_others_put_there_is_not() {
+fn partial_files_are_removed_and_foreign_files_are_kept() {
     let disk = folder();
     disk.create("checkpoint/F-000000000000-000000000090-0badcafe.ckp")
         .unwrap();
@@ -242,7 +245,7 @@ fn what_a_crash_left_half_made_is_removed_and_what_others_put_there_is_not() {
 }
 
 #[test]
-fn a_folder_knows_its_server_from_the_first_start() {
+fn a_directory_records_its_owner_on_first_start() {
     let disk = folder();
     let before = content(&disk);
     let refused = start_as(ServerId(2), &disk)
@@ -254,7 +257,7 @@ fn a_folder_knows_its_server_from_the_first_start() {
         "{refused}"
     );
     assert!(content(&disk) == before);
-    // A folder of an earlier version has no owner: whoever starts on it has it from then on.
+    // A directory from an earlier version has no owner, so the first server that starts on it claims it.
     disk.remove(owner::NAME).unwrap();
     start_as(ServerId(2), &disk).unwrap();
     assert!(start(&disk).is_err());
@@ -267,29 +270,29 @@ fn a_folder_knows_its_server_from_the_first_start() {
 }
 
 #[test]
-fn a_lost_end_of_the_log_is_noticed() {
-    let whole = folder();
-    let last = last_segment(&whole);
-    let removed = whole.fork();
+fn a_lost_log_tail_is_detected() {
+    let intact = folder();
+    let last = last_segment(&intact);
+    let removed = intact.fork();
     removed.remove(&last).unwrap();
-    is_lost(&removed, &format!("{last}: missing"));
-    let emptied = whole.fork();
+    assert_log_loss_detected(&removed, &format!("{last}: missing"));
+    let emptied = intact.fork();
     emptied.create(&last).unwrap();
-    is_lost(&emptied, &format!("{last}: ends at byte 0"));
-    let all = whole.fork();
+    assert_log_loss_detected(&emptied, &format!("{last}: ends at byte 0"));
+    let all = intact.fork();
     for file in all.list(log::FOLDER).unwrap() {
         all.remove(&format!("{}/{file}", log::FOLDER)).unwrap();
     }
-    is_refused(&all, "no segment is left of the log");
-    // A folder of an earlier version has neither an owner nor a note of how far the log came.
+    assert_rejected(&all, "all log segments are missing");
+    // A directory from an earlier version has neither an owner nor a record of where the log ended.
     all.remove(owner::NAME).unwrap();
     all.remove(log::REACH).unwrap();
-    is_refused(&all, "no segment is left of the log");
+    assert_rejected(&all, "all log segments are missing");
 }
 
-/// Refused, and no entry is gone that was there before.
+/// Asserts that startup fails with the expected error and leaves the list of segments unchanged.
 #[track_caller]
-fn is_lost(disk: &SimDisk, expected: &str) {
+fn assert_log_loss_detected(disk: &SimDisk, expected: &str) {
     let segments = disk.list(log::FOLDER).unwrap();
     let error = start(disk).map(|_| ()).unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");

@@ -1,5 +1,5 @@
-//! A folder that a restore has begun and not finished has the file `RESTORING`. No server starts on it, and the next restore begins
-//! anew there.
+//! The `RESTORING` file, which marks a directory whose restore has not finished. Servers refuse to start on such a
+//! directory, and the next restore starts over.
 
 use super::owner;
 use crate::checkpoint::{self, CheckpointError, io_error};
@@ -16,18 +16,19 @@ pub fn is_marked(disk: &dyn Disk) -> bool {
     has(NAME) && !has(checkpoint::MANIFEST) && !has(owner::NAME)
 }
 
-/// Marks a folder that holds no data, or removes what an earlier restore left in it.
+/// Marks an empty directory, or removes what an interrupted restore left in it.
 pub fn begin(disk: &dyn Disk) -> Result<(), CheckpointError> {
-    let begun = match is_marked(disk) {
-        true => clear(disk),
-        false => disk.create(NAME).and_then(|_| disk.sync_folder("")),
+    let begun = if is_marked(disk) {
+        clear(disk)
+    } else {
+        disk.create(NAME).and_then(|_| disk.sync_folder(""))
     };
     begun.map_err(io_error(NAME))
 }
 
 pub fn end(disk: &dyn Disk) -> Result<(), CheckpointError> {
-    let ended = disk.remove(NAME).and_then(|()| disk.sync_folder(""));
-    ended.map_err(io_error(NAME))
+    let removed = disk.remove(NAME).and_then(|()| disk.sync_folder(""));
+    removed.map_err(io_error(NAME))
 }
 
 fn clear(disk: &dyn Disk) -> io::Result<()> {
@@ -40,11 +41,11 @@ fn clear(disk: &dyn Disk) -> io::Result<()> {
     remove(disk, "", |file| [log::REACH, folder::NAME].contains(&file))
 }
 
-fn remove(disk: &dyn Disk, folder: &str, goes: impl Fn(&str) -> bool) -> io::Result<()> {
+fn remove(disk: &dyn Disk, folder: &str, should_remove: impl Fn(&str) -> bool) -> io::Result<()> {
     let Some(files) = found(disk.list(folder))? else {
         return Ok(());
     };
-    for file in files.iter().filter(|file| goes(file)) {
+    for file in files.iter().filter(|file| should_remove(file)) {
         disk.remove(format!("{folder}/{file}").trim_start_matches('/'))?;
     }
     disk.sync_folder(folder)

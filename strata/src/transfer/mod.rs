@@ -1,7 +1,7 @@
-//! What a leader sends of its state: pages, in the order of their keys, that the receiver lacks.
+//! Reads the snapshot data that a leader sends: the pages that the follower is missing, in key order.
 //!
-//! [`Captures`] holds the states that followers are being sent and reads pieces of them; [`crate::raft`] decides what is
-//! sent when, [`crate::checkpoint`] takes it in. A piece is a run of pages as they stand in checkpoint files.
+//! [`Captures`] holds the states being sent and reads chunks from them. [`crate::raft`] decides what to send and when,
+//! and [`crate::checkpoint`] stores it on the follower. A chunk is a sequence of pages, encoded as in checkpoint files.
 
 use crate::checkpoint::file::put_page_parts;
 use crate::machine::Capture;
@@ -10,7 +10,7 @@ use crate::types::{Index, Root};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// The states that are being sent, by transfer.
+/// The captured states that are being sent, by transfer number.
 #[derive(Default)]
 pub struct Captures(BTreeMap<u64, Capture>);
 
@@ -19,12 +19,12 @@ impl Captures {
         self.0.insert(transfer, capture);
     }
 
-    /// Lets all others go.
+    /// Releases all captures except those of `transfers`.
     pub fn keep(&mut self, transfers: &[u64]) {
         self.0.retain(|transfer, _| transfers.contains(transfer));
     }
 
-    /// The next pages that the receiver lacks; `None` if the state is not held any more.
+    /// Returns the next pages that the receiver is missing, or `None` if the capture was released.
     pub fn read(&self, request: &ChunkRequest) -> Option<ChunkData> {
         let capture = self.0.get(&request.transfer)?;
         Some(piece(capture, request))
@@ -32,7 +32,7 @@ impl Captures {
 }
 
 fn piece(capture: &Capture, request: &ChunkRequest) -> ChunkData {
-    let known = Known {
+    let known = ReceiverState {
         base: request.base,
         have: &request.have,
     };
@@ -55,16 +55,16 @@ fn piece(capture: &Capture, request: &ChunkRequest) -> ChunkData {
     }
 }
 
-/// What the receiver said it has.
-struct Known<'a> {
+/// The state that the receiver reported it already has.
+struct ReceiverState<'a> {
     base: Index,
-    /// Up to each key the state at that index, in order; after the last the state at `base`.
+    /// Sorted key ranges, each given by its end key and the index of its state. Later keys are at `base`.
     have: &'a [(Vec<u8>, Index)],
 }
 
-impl Known<'_> {
-    /// Whether pages of this range and age are news. A range that the receiver has in several ages counts as old as
-    /// its oldest part.
+impl ReceiverState<'_> {
+    /// Returns whether the receiver is missing pages of this range that last changed at `lsn`. If the receiver has
+    /// parts of the range at different indexes, the oldest counts.
     fn lacks(&self, low: &[u8], high: Option<&[u8]>, lsn: u64) -> bool {
         let mut begin: &[u8] = &[];
         for (end, index) in self.have {
@@ -103,18 +103,18 @@ pub(crate) mod tests {
         }
     }
 
-    /// What a follower is sent of a state, in pieces of about so many bytes, until there are so many of them.
+    /// Returns up to `max_chunks` chunks of about `bytes` each, as a follower would receive them.
     pub fn pieces(
         capture: &Capture,
         base: Index,
         have: &[(Vec<u8>, Index)],
         bytes: usize,
-        most: usize,
+        max_chunks: usize,
     ) -> Vec<ChunkData> {
         let mut captures = Captures::default();
         captures.hold(1, capture.clone());
         let (mut pieces, mut from) = (Vec::new(), Some(Vec::new()));
-        while pieces.len() < most
+        while pieces.len() < max_chunks
             && let Some(begin) = from
         {
             let request = ChunkRequest {
@@ -132,7 +132,7 @@ pub(crate) mod tests {
         pieces
     }
 
-    /// The pages of a transfer, and where it ended.
+    /// Returns the pages of a transfer and the key at which it stopped.
     fn receive(
         capture: &Capture,
         base: Index,
@@ -148,7 +148,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_what_changed_since_the_base_travels_and_makes_the_state() {
+    fn a_delta_snapshot_sends_only_changed_pages_and_rebuilds_the_state() {
         let mut pages = Pages::default();
         fill(&mut pages, 1, 0..20_000);
         let base = pages.clone();
@@ -160,14 +160,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_transfer_that_broke_is_continued_by_another_leader_with_a_later_state() {
+    fn another_leader_resumes_an_interrupted_transfer_from_a_later_state() {
         let mut pages = Pages::default();
         fill(&mut pages, 1, 0..20_000);
         let base = pages.clone();
         fill(&mut pages, 2, 0..20_000);
         let (first, reached) = receive(&state(pages.clone(), 2), 1, &[], 60);
-        let reached = reached.expect("it broke");
-        // The other leader goes on from a state in which both halves changed a little.
+        let reached = reached.expect("the transfer was interrupted");
+        // The new leader resumes from a state in which both halves have changed slightly.
         fill(&mut pages, 3, 100..110);
         fill(&mut pages, 3, 19_000..19_010);
         let have = [(reached, 2)];

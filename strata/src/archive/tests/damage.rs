@@ -1,7 +1,7 @@
-//! Objects that are damaged or gone.
+//! Tests with corrupt or missing objects.
 
 use super::history::{Counter, NEVER, SOON, Watched, broken, count, time_of, to};
-use super::{back, latest};
+use super::{latest, restore_replica};
 use crate::archive::restore::{Wanted, Which, accepting_loss, restore};
 use crate::archive::verify::Verified;
 use crate::archive::{MemoryObjects, Objects};
@@ -12,12 +12,12 @@ use crate::store::{self, StoreError};
 use crate::types::{ClusterId, Lineage};
 use std::sync::Arc;
 
-const HARMS: [fn(&MemoryObjects, &str); 2] = [
+const DAMAGES: [fn(&MemoryObjects, &str); 2] = [
     |objects, name| objects.remove(name).unwrap(),
     |objects, name| objects.damage(name, 30),
 ];
 
-/// The last object with this in its name.
+/// Returns the last object whose name contains `part`.
 fn object(objects: &MemoryObjects, part: &str) -> String {
     objects
         .names()
@@ -31,11 +31,11 @@ fn piece(objects: &MemoryObjects, index: u64) -> String {
 }
 
 #[test]
-fn a_gap_in_the_log_is_told_and_less_is_restored_only_when_asked_for() {
-    for harm in HARMS {
+fn a_log_gap_is_reported_and_an_earlier_state_is_restored_only_on_request() {
+    for damage_object in DAMAGES {
         let objects = MemoryObjects::default();
         Counter::new(&objects, 100, NEVER).count_to(29);
-        harm(&objects, &piece(&objects, 25));
+        damage_object(&objects, &piece(&objects, 25));
         for point in [
             Point::Latest,
             Point::Index(27),
@@ -56,16 +56,16 @@ fn a_gap_in_the_log_is_told_and_less_is_restored_only_when_asked_for() {
 
 #[test]
 fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
-    let sound = MemoryObjects::default();
-    Counter::new(&sound, 100, SOON).count_to(35);
-    for name in sound.names() {
-        for (removes, harm) in [true, false].into_iter().zip(HARMS) {
-            // Nothing tells that the last piece was ever there.
-            if removes && name == piece(&sound, 35) {
+    let valid = MemoryObjects::default();
+    Counter::new(&valid, 100, SOON).count_to(35);
+    for name in valid.names() {
+        for (removes, damage_object) in [true, false].into_iter().zip(DAMAGES) {
+            // The removal of the last chunk cannot be detected.
+            if removes && name == piece(&valid, 35) {
                 continue;
             }
-            let objects = sound.copy();
-            harm(&objects, &name);
+            let objects = valid.copy();
+            damage_object(&objects, &name);
             assert!(
                 name.contains("/manifest/") || !broken(&objects).is_empty(),
                 "{name}"
@@ -73,7 +73,7 @@ fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
             match count(&objects, &latest()) {
                 Ok(found) => assert_eq!(found, 35, "{name}"),
                 Err(error) => assert!(
-                    (32..=35).any(|index| name == piece(&sound, index)),
+                    (32..=35).any(|index| name == piece(&valid, index)),
                     "{name}: {error}"
                 ),
             }
@@ -82,16 +82,16 @@ fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
 }
 
 #[test]
-fn what_is_left_out_is_told_and_the_next_leader_goes_on() {
+fn skipped_objects_are_reported_and_the_next_leader_continues() {
     for part in ["/checkpoint/", "/manifest/", "/log/"] {
         let objects = MemoryObjects::default();
         let mut counter = Counter::new(&objects, 100, SOON);
         counter.count_to(25);
         let name = object(&objects, part);
         objects.damage(&name, 30);
-        let told = back(&objects, &latest())
+        let report = restore_replica(&objects, &latest())
             .map_or_else(|error| error, |(_, restored)| restored.left_out.concat());
-        assert!(told.contains(&name), "{told}");
+        assert!(report.contains(&name), "{report}");
         if part == "/checkpoint/" {
             objects.remove(&name).unwrap();
         }
@@ -103,10 +103,10 @@ fn what_is_left_out_is_told_and_the_next_leader_goes_on() {
 }
 
 #[test]
-fn a_cluster_without_a_sound_manifest_hides_no_other_and_is_not_passed_over() {
-    for (harm, is_newest) in HARMS
+fn a_cluster_without_a_valid_manifest_hides_no_other_and_is_not_silently_skipped() {
+    for (damage_object, is_newest) in DAMAGES
         .into_iter()
-        .flat_map(|harm| [(harm, false), (harm, true)])
+        .flat_map(|damage_object| [(damage_object, false), (damage_object, true)])
     {
         let objects = MemoryObjects::default();
         Counter::new(&objects, 1, SOON).count_to(25);
@@ -114,7 +114,7 @@ fn a_cluster_without_a_sound_manifest_hides_no_other_and_is_not_passed_over() {
         other.claim.cluster = ClusterId(8);
         other.time_ms += u64::from(is_newest) * 100_000;
         other.count_to(5);
-        harm(&objects, &object(&objects, "/manifest/"));
+        damage_object(&objects, &object(&objects, "/manifest/"));
         let of = |cluster| {
             count(
                 &objects,
@@ -130,20 +130,21 @@ fn a_cluster_without_a_sound_manifest_hides_no_other_and_is_not_passed_over() {
                 .unwrap_err()
                 .contains("can't be restored")
         );
-        match is_newest {
-            true => assert!(
+        if is_newest {
+            assert!(
                 of(Which::Newest)
                     .unwrap_err()
                     .contains("--cluster 0000000000000007")
-            ),
-            false => assert_eq!(of(Which::Newest), Ok(25)),
+            )
+        } else {
+            assert_eq!(of(Which::Newest), Ok(25))
         }
         assert_eq!(broken(&objects).lines().count(), 1);
     }
 }
 
 #[test]
-fn a_gap_in_one_shard_is_told_and_the_half_made_folder_is_used_again() {
+fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
     let objects = MemoryObjects::default();
     for shard in [0, 1] {
         Counter::shard(&objects, shard, NEVER).count_to(29);
@@ -164,7 +165,7 @@ fn a_gap_in_one_shard_is_told_and_the_half_made_folder_is_used_again() {
         1,
     );
     assert!(matches!(opened, Err(StoreError::Unfinished)));
-    // Met when the files of the other shard are written already.
+    // This damage is hit after the other shard's files have been written.
     objects.damage(&object(&objects, "shard-0000/checkpoint/"), 30);
     assert_eq!(accepting_loss(&latest(), drop, restore).unwrap().index, 24);
     let findings = crate::offline::verify(disk.as_ref(), 1).unwrap();
@@ -176,12 +177,12 @@ fn a_gap_in_one_shard_is_told_and_the_half_made_folder_is_used_again() {
         restore(&latest())
             .unwrap_err()
             .to_string()
-            .contains("holds data already")
+            .contains("already contains data")
     );
 }
 
 #[test]
-fn what_is_not_reached_is_neither_broken_nor_lost() {
+fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
     let mut objects = Watched::default();
     for (cluster, end) in [(7, 15), (8, 25)] {
         let mut counter = Counter::new(&objects, 100, SOON);

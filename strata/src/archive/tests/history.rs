@@ -1,6 +1,6 @@
-//! Archives that are written piece by piece: times, joined objects, named restore points.
+//! Tests of archives written chunk by chunk: restores by time, merged objects and named restore points.
 
-use super::{back, latest, value};
+use super::{latest, restore_replica, value};
 use crate::api::KvOp;
 use crate::archive::joined::Joining;
 use crate::archive::layout::Shard;
@@ -31,14 +31,14 @@ pub const NEVER: Joining = Joining {
     ..SOON
 };
 
-/// A shard whose key `count` is its index. Each entry is a piece, a second after the last; every tenth from the first on is followed
-/// by a checkpoint.
+/// A shard whose key `count` holds its index. Each entry is archived as its own chunk, one second after the last.
+/// Entries 1, 11, 21 and so on are followed by a checkpoint.
 pub struct Counter {
     writer: Writer,
     machine: Machine,
     pub claim: Claim,
     pub time_ms: u64,
-    /// A snapshot is before each piece.
+    /// Whether this is one of two shards, in which case a global snapshot precedes each chunk.
     is_one_of_two: bool,
 }
 
@@ -82,7 +82,7 @@ impl Counter {
         }
     }
 
-    /// False when the archive has failed.
+    /// Runs archive work. Returns false if it failed.
     fn order(&mut self, work: ArchiveWork) -> bool {
         let report = self.writer.carry_out(
             Order {
@@ -139,7 +139,7 @@ impl Counter {
     }
 }
 
-/// By a clock that is right.
+/// Returns the time of an entry if the clock is correct.
 pub fn time_of(index: u64) -> u64 {
     1_000_000 + index * 1_000
 }
@@ -149,7 +149,7 @@ pub fn to(point: Point) -> Wanted {
 }
 
 pub fn count(objects: &dyn Objects, wanted: &Wanted) -> std::result::Result<u64, String> {
-    let (replica, _) = back(objects, wanted)?;
+    let (replica, _) = restore_replica(objects, wanted)?;
     Ok(value(&replica, "count").unwrap().parse().unwrap())
 }
 
@@ -161,10 +161,10 @@ pub fn broken(objects: &dyn Objects) -> String {
         .join("\n")
 }
 
-/// Notes what is read, and how many names are listed.
+/// Storage that records the objects read and counts the names listed.
 #[derive(Clone, Default)]
 pub struct Watched {
-    /// Objects with this in their names are not given.
+    /// Reads of objects whose names contain this string fail.
     pub withheld: Option<&'static str>,
     objects: MemoryObjects,
     read: Arc<Mutex<Vec<String>>>,
@@ -204,7 +204,7 @@ impl Objects for Watched {
 }
 
 #[test]
-fn a_time_that_goes_back_counts_as_the_latest_before_it() {
+fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
     for joining in [NEVER, SOON] {
         for (behind, term) in [(0, 1), (5, 2), (30, 2), (120, 2), (5, 1), (30, 1)] {
             let objects = MemoryObjects::default();
@@ -231,7 +231,7 @@ fn a_time_that_goes_back_counts_as_the_latest_before_it() {
 }
 
 #[test]
-fn nothing_is_fetched_beyond_the_piece_that_is_late() {
+fn nothing_is_fetched_beyond_the_first_late_chunk() {
     let watched = Watched::default();
     Counter::new(&watched, 100, NEVER).count_to(79);
     assert_eq!(count(&watched, &to(Point::Time(time_of(12)))), Ok(12));
@@ -245,7 +245,7 @@ fn nothing_is_fetched_beyond_the_piece_that_is_late() {
 }
 
 #[test]
-fn a_restored_cluster_is_the_newest_whatever_its_clock_says() {
+fn a_restored_cluster_is_the_newest_regardless_of_its_clock() {
     let objects = MemoryObjects::default();
     Counter::new(&objects, 1, SOON).count_to(50);
     let mut restored = Counter::new(&objects, 1, SOON);
@@ -284,13 +284,13 @@ fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
     let listed = *watched.listed.lock();
     assert!(
         listed < 40 + 60,
-        "{listed} names, for 40 checkpoints and 400 pieces"
+        "{listed} names, for 40 checkpoints and 400 chunks"
     );
     let shard = Shard::of(ClusterId(7), 0);
     assert!(watched.list(&shard.log()).unwrap().len() < 2 * SOON.pieces);
     assert!(
         watched.folders(&shard.joined()).unwrap().len() < 40,
-        "old ones go"
+        "old directories are removed"
     );
     for index in (220..=601).step_by(23) {
         assert_eq!(count(&watched, &to(Point::Index(index))), Ok(index));
@@ -299,7 +299,7 @@ fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
 }
 
 #[test]
-fn wherever_joining_breaks_off_nothing_is_lost() {
+fn an_interrupted_merge_loses_nothing() {
     for changes in 3..20 {
         let objects = MemoryObjects::default();
         let mut counter = Counter::new(&objects, 100, SOON);
@@ -359,7 +359,7 @@ fn a_named_point_outlasts_retention_until_it_is_released() {
     assert!(
         count(&objects, &to(Point::Index(15)))
             .unwrap_err()
-            .contains("nothing as old")
+            .contains("no state that old")
     );
     let point = NamedPoint::read(&objects, "v1.2").unwrap();
     assert_eq!(
@@ -374,7 +374,7 @@ fn a_named_point_outlasts_retention_until_it_is_released() {
     objects.remove(&last.unwrap()).unwrap();
     assert!(broken(&objects).contains("15 can't be reached"));
     let unknown = named::release(&objects, "v1").unwrap_err().to_string();
-    assert!(unknown.contains("there is: v1.2"), "{unknown}");
+    assert!(unknown.contains("the archive has: v1.2"), "{unknown}");
     named::release(&objects, "v1.2").unwrap();
     assert!(!objects.names().iter().any(|name| name.starts_with("kept")));
 }

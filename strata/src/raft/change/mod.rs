@@ -1,38 +1,39 @@
-//! Changing the membership (Raft thesis, chapter 4): proposing, following and finishing a change.
+//! Membership changes (Raft thesis, chapter 4).
 //!
-//! A change of the voters takes two entries: a joint membership, under which both sets decide, and when that is
-//! committed the new one alone, which the leader appends by itself; so does a later leader that finds the first
-//! one committed. A membership holds from the moment it is in the log. A new voter is a learner first, until it
-//! has caught up: a voter with an empty log would only make majorities harder to reach.
+//! Changing the voters takes two entries. The first is a joint membership, in which a quorum needs both sets. Once it
+//! is committed, the leader (or any later leader) automatically appends the new membership alone. A membership takes
+//! effect as soon as it is in the log. A new voter starts as a learner until it has caught up, because a voter with an
+//! empty log would only make majorities harder to reach.
 //!
-//! Which server is on its way to becoming a voter is known to the leader alone: after a change of leader it stays a
-//! learner until the operator asks again. Whoever was removed receives entries until that is committed, so that
-//! it usually learns of it; a leader that was removed steps down at that moment.
+//! Only the leader knows which learner is to be promoted, so after a leader change it stays a learner until the
+//! operator repeats the request. A removed server receives entries until its removal is committed, so it usually learns
+//! of it. A removed leader steps down at that point.
 
 use super::membership::Configs;
 use super::{Config, Impossible, Message, Progress, Raft, Role};
 use crate::types::{Entry, EntryKind, Index, Membership, ServerId, SnapshotMeta};
 use std::collections::BTreeSet;
 
-/// A learner that lacks at most so many entries may become a voter.
+/// Maximum number of entries by which a learner may lag and still be promoted.
 pub const MAX_LAG: u64 = 1_000;
 
 /// Election timeouts after which a leader stops waiting for a learner to catch up.
-const PATIENCE: u32 = 100;
+const CATCH_UP_ELECTION_TIMEOUTS: u32 = 100;
 
-/// What an operator wants. Each is idempotent: what holds already is done at once.
+/// A membership change requested by an operator. Changes are idempotent: one that is already in effect completes at
+/// once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It shall receive everything and decide nothing.
+    /// Adds a server that receives the log but does not vote.
     AddLearner {
         id: ServerId,
         address: Option<String>,
     },
-    /// A learner that has caught up shall vote.
+    /// Makes a voter of a learner that has caught up.
     Promote {
         id: ServerId,
     },
-    /// It shall vote: a learner first, promoted when it has caught up.
+    /// Adds a server as a learner and promotes it once it has caught up.
     Add {
         id: ServerId,
         address: Option<String>,
@@ -40,7 +41,7 @@ pub enum Change {
     Remove {
         id: ServerId,
     },
-    /// `add` shall vote in place of `remove`; one change of the voters.
+    /// Replaces the voter `remove` with `add` in a single change of the voters.
     Replace {
         remove: ServerId,
         add: ServerId,
@@ -48,22 +49,22 @@ pub enum Change {
     },
 }
 
-/// Why a change or a transfer did not begin. Nothing happened.
+/// The reason why a membership change or leadership transfer was rejected. The request had no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    #[error("this server does not lead")]
+    #[error("this server is not the leader")]
     NotLeader,
     #[error("the leader has not committed anything in its term yet")]
     NotReady,
-    #[error("another change of the members is under way")]
+    #[error("another membership change is in progress")]
     UnderWay,
-    #[error("the leadership is being handed over")]
+    #[error("a leadership transfer is in progress")]
     Transferring,
-    #[error("{id} lacks {lag} entries; at most {MAX_LAG} are allowed")]
+    #[error("{id} is {lag} entries behind; at most {MAX_LAG} are allowed")]
     Lags { id: ServerId, lag: u64 },
-    #[error("{0} is no learner")]
+    #[error("{0} is not a learner")]
     NotLearner(ServerId),
-    #[error("{0} is no voter")]
+    #[error("{0} is not a voter")]
     NotVoter(ServerId),
     #[error("{0} is the last voter")]
     LastVoter(ServerId),
@@ -73,40 +74,40 @@ pub enum Refused {
     ReplacesItself(ServerId),
 }
 
-/// How a change or a transfer that had begun ended.
+/// The outcome of an accepted membership change or leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeOutcome {
-    /// The last membership of the change is committed at this index; or the leadership was handed over.
+    /// The final membership was committed at this index, or leadership was transferred.
     Done { index: Index },
-    /// This server leads no more: whether the change comes about is for later leaders to decide.
+    /// This server lost leadership. A later leader may or may not complete the change.
     LeadershipLost,
     /// The learner did not catch up in time, and stays a learner.
     NotCaughtUp { id: ServerId, lag: u64 },
     /// The learner was removed before it had caught up.
     GivenUp,
-    /// The other server did not take over in time.
+    /// The target did not become leader in time.
     NotTakenOver { to: ServerId },
 }
 
-/// A change that somebody waits for.
+/// A change whose outcome has not been reported yet.
 #[derive(Clone, Debug)]
 pub(super) struct Pending {
-    /// Whoever asked.
+    /// Identifies the request.
     ticket: u64,
-    /// `None`: the newest membership, and what a joint one leads to, is not committed yet.
+    /// The learner being waited for. If `None`, the change is waiting for its final membership to commit.
     learner: Option<CatchingUp>,
     ticks: u32,
 }
 
-/// A learner on its way to vote, in place of another one or not.
+/// A learner that is to be promoted, possibly replacing a voter.
 #[derive(Clone, Copy, Debug)]
 struct CatchingUp {
     id: ServerId,
     replaces: Option<ServerId>,
 }
 
-/// The memberships after a restart: what the image says, and what came after it in the log. What the configuration
-/// says counts for a server that has neither.
+/// Recovers the memberships from the snapshot and the log after it. The configured members apply only to a server that
+/// has neither.
 pub(super) fn restored(
     config: &Config,
     snapshot: &SnapshotMeta,
@@ -115,7 +116,9 @@ pub(super) fn restored(
     let mut configs = match snapshot.index {
         0 => Configs::new(0, Membership::of(config.members.iter().copied())),
         index if snapshot.members.voters.is_empty() => {
-            return Err(Impossible(format!("the image of {index} has no members")));
+            return Err(Impossible(format!(
+                "the snapshot at index {index} has no members"
+            )));
         }
         index => Configs::new(index, snapshot.members.clone()),
     };
@@ -128,14 +131,14 @@ pub(super) fn restored(
 }
 
 impl Raft {
-    /// Changes the membership. The outcome comes in [`super::Ready::outcomes`] under this ticket, but not after a
-    /// restart.
+    /// Starts a membership change. The outcome is reported in [`super::Ready::outcomes`] under `ticket`, unless the
+    /// server restarts first.
     pub fn change(
         &mut self,
         ticket: u64,
         change: Change,
     ) -> Result<Result<(), Refused>, Impossible> {
-        if let Err(refused) = self.admits_change(&change) {
+        if let Err(refused) = self.check_change_allowed(&change) {
             return Ok(Err(refused));
         }
         match change {
@@ -154,15 +157,15 @@ impl Raft {
         }
     }
 
-    fn admits_change(&self, change: &Change) -> Result<(), Refused> {
+    fn check_change_allowed(&self, change: &Change) -> Result<(), Refused> {
         if self.role != Role::Leader {
             return Err(Refused::NotLeader);
         }
         if self.transfer.is_some() {
             return Err(Refused::Transferring);
         }
-        // Only who knows what is committed may change who commits (the bug in the first version of the
-        // thesis' one-server changes).
+        // A leader must commit an entry in its term before changing the membership. Omitting this check was the bug in
+        // the first version of the thesis' single-server changes.
         if self.log.term(self.log.commit) != Some(self.term) {
             return Err(Refused::NotReady);
         }
@@ -204,10 +207,10 @@ impl Raft {
         self.append_members(members)
     }
 
-    /// What was said of a member must agree with what is asked now.
+    /// Checks that the requested address matches the member's known address.
     fn same_address(&self, id: ServerId, address: Option<String>) -> Result<(), Refused> {
         match (address, self.members().addresses.get(&id)) {
-            (Some(asked), Some(known)) if asked != *known => Err(Refused::OtherAddress {
+            (Some(requested), Some(known)) if requested != *known => Err(Refused::OtherAddress {
                 id,
                 address: known.clone(),
             }),
@@ -242,7 +245,7 @@ impl Raft {
             return Ok(Err(refused));
         }
         if self.members().voters.contains(&id) {
-            // What is left of a replacement that an earlier leader began.
+            // Complete a replacement that an earlier leader started.
             return match replaces {
                 Some(replaced) => self.remove(ticket, replaced),
                 None => Ok(self.done_already(ticket)),
@@ -252,7 +255,7 @@ impl Raft {
             self.append_learner(id, address)?;
         }
         self.wait_for(ticket, Some(CatchingUp { id, replaces }));
-        self.follow_change()?;
+        self.advance_change()?;
         Ok(Ok(()))
     }
 
@@ -293,23 +296,23 @@ impl Raft {
         });
     }
 
-    /// Tells whoever waits for the change how it ended.
+    /// Reports the outcome of the pending change, if there is one.
     pub(super) fn end_change(&mut self, outcome: ChangeOutcome) {
         if let Some(pending) = self.pending.take() {
             self.ready.outcomes.push((pending.ticket, outcome));
         }
     }
 
-    /// Begins a joint membership: with one voter more, less, or both.
+    /// Appends a joint membership that adds a voter, removes one, or both.
     fn append_voters(
         &mut self,
-        more: Option<ServerId>,
-        less: Option<ServerId>,
+        added: Option<ServerId>,
+        removed: Option<ServerId>,
     ) -> Result<(), Impossible> {
         let mut voters = self.members().voters.clone();
-        voters.extend(more);
-        if let Some(less) = less {
-            voters.remove(&less);
+        voters.extend(added);
+        if let Some(removed) = removed {
+            voters.remove(&removed);
         }
         self.append_members(self.members().entering(voters))
     }
@@ -319,20 +322,20 @@ impl Raft {
         Ok(())
     }
 
-    /// How many entries a server lacks, as far as its answers tell.
+    /// Returns the number of entries that a server has not acknowledged.
     fn lag(&self, id: ServerId) -> u64 {
         self.log.last() - self.matched(id)
     }
 
-    /// Up to where its log agrees with this leader's, as far as its answers tell.
+    /// Returns a follower's match index.
     pub(super) fn matched(&self, id: ServerId) -> Index {
         let follower = self.progress.get(&id);
         follower.map_or(0, |follower| follower.matched)
     }
 
-    /// Takes the next step of a change, if it can be taken. To be called whenever something was committed or a
-    /// learner came nearer.
-    pub(super) fn follow_change(&mut self) -> Result<(), Impossible> {
+    /// Advances the current change if possible. Must be called whenever the commit index or a learner's match index
+    /// grows.
+    pub(super) fn advance_change(&mut self) -> Result<(), Impossible> {
         if self.role != Role::Leader || self.transfer.is_some() {
             return Ok(());
         }
@@ -345,7 +348,7 @@ impl Raft {
         self.reconcile_progress();
         if let Some(pending) = &self.pending {
             match pending.learner {
-                // An answer must have come: a lag is only known from what it acknowledged.
+                // The lag is meaningful only after the learner has acknowledged something.
                 Some(learner)
                     if self.lag(learner.id) <= MAX_LAG && self.matched(learner.id) > 0 =>
                 {
@@ -364,7 +367,7 @@ impl Raft {
         Ok(())
     }
 
-    /// This leader was removed, and that is committed. The best of the others need not wait for it to fall silent.
+    /// Steps down after this leader's removal was committed, and tells the best successor to campaign immediately.
     fn retire(&mut self) {
         if let Some(to) = self.best_successor() {
             self.send(to, Message::TimeoutNow { term: self.term });
@@ -372,9 +375,9 @@ impl Raft {
         self.become_follower(None);
     }
 
-    /// A learner that can't be reached must not keep others from changing anything.
+    /// Times out a change whose learner does not catch up, so that it cannot block later changes.
     pub(super) fn tick_change(&mut self) -> Result<(), Impossible> {
-        let limit = PATIENCE.saturating_mul(self.config.election_ticks);
+        let limit = CATCH_UP_ELECTION_TIMEOUTS.saturating_mul(self.config.election_ticks);
         if let Some(pending) = &mut self.pending
             && let Some(CatchingUp { id, .. }) = pending.learner
         {
@@ -384,10 +387,10 @@ impl Raft {
                 self.end_change(ChangeOutcome::NotCaughtUp { id, lag });
             }
         }
-        self.follow_change()
+        self.advance_change()
     }
 
-    /// Puts an entry at the end of the log. A membership in it holds from now on.
+    /// Appends an entry to the log. If it is a membership, it takes effect immediately.
     pub(super) fn put(&mut self, entry: Entry) -> Result<(), Impossible> {
         let members = match entry.kind {
             EntryKind::Config => Some((entry.index, Membership::decode(&entry)?)),
@@ -403,14 +406,14 @@ impl Raft {
     }
 
     /// Removes the entries from `from` on, and the memberships that came with them.
-    pub(super) fn take_back(&mut self, from: Index) -> Result<(), Impossible> {
+    pub(super) fn truncate_log(&mut self, from: Index) -> Result<(), Impossible> {
         self.log.truncate(from)?;
         self.unsaved.retain(|unsaved| unsaved.index < from);
         self.configs.truncate(from);
         Ok(())
     }
 
-    /// Those whom a leader sends to are those who belong, or may come to belong.
+    /// Makes the leader track exactly the members of the committed membership and of all later ones.
     pub(super) fn reconcile_progress(&mut self) {
         if self.role != Role::Leader {
             return;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::raft::{AppendResult, RecoveredLog};
 
-fn alone() -> Raft {
+fn single_node_leader() -> Raft {
     let config = Config {
         id: ServerId(1),
         members: [ServerId(1)].into(),
@@ -30,7 +30,7 @@ fn alone() -> Raft {
     raft
 }
 
-/// Stores what is to be stored; returns the outcomes.
+/// Acknowledges all pending writes and returns the reported outcomes.
 fn settle(raft: &mut Raft) -> Vec<(u64, ChangeOutcome)> {
     let mut outcomes = Vec::new();
     loop {
@@ -44,8 +44,8 @@ fn settle(raft: &mut Raft) -> Vec<(u64, ChangeOutcome)> {
 }
 
 #[test]
-fn a_learner_that_lacks_too_much_is_not_promoted_and_the_lag_is_named() {
-    let (mut raft, learner) = (alone(), ServerId(2));
+fn a_lagging_learner_is_not_promoted_and_its_lag_is_reported() {
+    let (mut raft, learner) = (single_node_leader(), ServerId(2));
     let add = Change::AddLearner {
         id: learner,
         address: None,
@@ -73,8 +73,8 @@ fn a_learner_that_lacks_too_much_is_not_promoted_and_the_lag_is_named() {
 }
 
 #[test]
-fn a_leader_that_has_committed_nothing_in_its_term_changes_nobody() {
-    let mut raft = Raft::new(alone().config.clone(), RecoveredLog::default()).unwrap();
+fn a_leader_must_commit_in_its_term_before_changing_membership() {
+    let mut raft = Raft::new(single_node_leader().config.clone(), RecoveredLog::default()).unwrap();
     for now_ms in 0.. {
         raft.tick(now_ms).unwrap();
         if let Some(batch) = raft.ready().store {
@@ -95,8 +95,8 @@ fn a_leader_that_has_committed_nothing_in_its_term_changes_nobody() {
 }
 
 #[test]
-fn the_last_voter_stays_and_nobody_replaces_itself() {
-    let mut raft = alone();
+fn the_last_voter_cannot_be_removed_and_no_server_replaces_itself() {
+    let mut raft = single_node_leader();
     let id = ServerId(1);
     assert_eq!(
         raft.change(1, Change::Remove { id }).unwrap(),
@@ -114,13 +114,13 @@ fn the_last_voter_stays_and_nobody_replaces_itself() {
 }
 
 #[test]
-fn an_image_without_members_is_refused() {
+fn a_snapshot_without_members_is_rejected() {
     let snapshot = SnapshotMeta {
         index: 3,
         term: 1,
         members: Membership::default(),
     };
-    let config = alone().config.clone();
+    let config = single_node_leader().config.clone();
     let error = restored(&config, &snapshot, &[]).unwrap_err();
     assert!(error.0.contains("no members"), "{error}");
 }

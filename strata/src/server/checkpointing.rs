@@ -1,5 +1,5 @@
-//! The threads for images: one writes checkpoints and takes in what a leader sends, one reads pieces for followers,
-//! so that a checkpoint being written holds up no transfer.
+//! The checkpoint and snapshot threads. One writes checkpoints and stores received snapshots. The other reads snapshot
+//! chunks for followers, so that writing a checkpoint does not block a transfer.
 
 use super::jobs::Jobs;
 use super::shared::millis;
@@ -14,47 +14,48 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Instant;
 
-struct ImageWork {
+struct CheckpointWork {
     shard: ShardId,
     effect: Effect,
-    /// Dropped when it is done; `None`: nobody stands still until then.
+    /// Dropped on completion, if the replica is blocked on this work.
     done: Option<Sender<()>>,
 }
 
-/// Hands work to them.
+/// Dispatches work to the checkpoint and snapshot threads.
 #[derive(Clone)]
-pub struct Images {
-    work: Sender<ImageWork>,
+pub struct CheckpointThreads {
+    work: Sender<CheckpointWork>,
     reads: Sender<(ShardId, Effect)>,
-    /// By shard.
+    /// Checkpoint rate limiters, by shard.
     paces: Arc<[Pace]>,
 }
 
-impl Images {
-    /// Has a checkpoint written, or a piece or an image taken in. Returns whether that had to be waited for.
+impl CheckpointThreads {
+    /// Queues a checkpoint write, a received chunk or a snapshot install. Returns whether the call blocked until
+    /// completion.
     pub fn write(&self, shard: ShardId, effect: Effect) -> bool {
         let waits = matches!(effect, Effect::WriteCheckpoint { wait: true, .. });
         let (done, written) = channel();
         let done = waits.then_some(done);
-        // The threads end only with the process.
-        let _ = self.work.send(ImageWork {
+        // The threads run until the process exits.
+        let _ = self.work.send(CheckpointWork {
             shard,
             effect,
             done,
         });
         if waits {
-            // An error means that it is done, or that the process is about to end.
+            // An error means that the work is done or that the process is exiting.
             let _ = written.recv();
         }
         waits
     }
 
-    /// Has captures held, let go or read.
+    /// Queues an effect that retains, releases or reads a capture.
     pub fn read(&self, shard: ShardId, effect: Effect) {
         let _ = self.reads.send((shard, effect));
     }
 
-    /// Checkpoints take their time, or not.
+    /// Disables or re-enables the throttling of a shard's checkpoints.
     pub fn hurry(&self, shard: ShardId, yes: bool) {
         self.paces[shard.place()].hurry(yes);
     }
@@ -65,40 +66,40 @@ pub fn start(
     pace: &Pace,
     jobs: Jobs,
     fatal: Sender<Result<(), ServerError>>,
-) -> Result<Images, ServerError> {
+) -> Result<CheckpointThreads, ServerError> {
     let (work, queue) = channel();
     let (reads, read_queue) = channel();
     let shards = checkpoints.len();
     let paces: Arc<[Pace]> = checkpoints.iter().map(|_| pace.with_own_hurry()).collect();
-    let (own_paces, answers) = (paces.clone(), jobs.clone());
+    let (own_paces, results) = (paces.clone(), jobs.clone());
     thread("images", move || {
-        if let Err(error) = write(checkpoints, &own_paces, &queue, &answers) {
+        if let Err(error) = write(checkpoints, &own_paces, &queue, &results) {
             let error = ServerError::Stopped(format!("a checkpoint failed: {error}"));
             let _ = fatal.send(Err(error));
         }
     })?;
     thread("chunks", move || read(shards, &read_queue, &jobs))?;
-    Ok(Images { work, reads, paces })
+    Ok(CheckpointThreads { work, reads, paces })
 }
 
 fn write(
     mut checkpoints: Vec<Checkpoints>,
     paces: &[Pace],
-    queue: &Receiver<ImageWork>,
+    queue: &Receiver<CheckpointWork>,
     jobs: &Jobs,
 ) -> Result<(), CheckpointError> {
-    // Left half-made by a crash.
+    // Remove partial files left by a crash.
     for shard in &checkpoints {
         shard.remove_unreferenced()?;
     }
-    for ImageWork {
+    for CheckpointWork {
         shard,
         effect,
         done,
     } in queue
     {
         let checkpoints = &mut checkpoints[shard.place()];
-        // Not while somebody stands still until it is written.
+        // Do not throttle a write that the replica is blocked on.
         let pace = done.is_none().then_some(&paces[shard.place()]);
         let began = Instant::now();
         let mut input = images::write(checkpoints, effect, now_ms(), pace)?;
@@ -119,8 +120,8 @@ fn write(
 fn read(shards: usize, queue: &Receiver<(ShardId, Effect)>, jobs: &Jobs) {
     let mut captures: Vec<Captures> = (0..shards).map(|_| Captures::default()).collect();
     for (shard, effect) in queue {
-        let answer = images::read(&mut captures[shard.place()], effect);
-        if answer.is_some_and(|answer| jobs.input(shard, answer).is_err()) {
+        let result = images::read(&mut captures[shard.place()], effect);
+        if result.is_some_and(|result| jobs.input(shard, result).is_err()) {
             return;
         }
     }

@@ -1,0 +1,88 @@
+//! The adaptive election timeout: a multiple of the longest recent gap between the leader's messages, capped at the
+//! configured timeout. A partitioned or frozen leader is therefore replaced sooner when servers and network are fast.
+//! Leases still rely on the configured timeout, and a server honours them for that long.
+
+use super::{Raft, Role};
+use rand::Rng;
+
+/// The timeout is this multiple of the longest recent silence.
+const SILENCE_FACTOR: u32 = 3;
+/// A silence is remembered for between one and two times this many ticks.
+const WINDOW_TICKS: u32 = 1_000;
+
+/// The time until this server starts an election.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ElectionTimeout {
+    Ticks(u32),
+    /// Between one and two times the current adaptive timeout, as determined by this random number.
+    Adaptive(u64),
+}
+
+/// The longest times between two messages of one leader, in ticks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Silences {
+    now: u32,
+    previous_window: u32,
+    current_window: u32,
+    /// Ticks since the current window began.
+    ticks: u32,
+}
+
+impl Silences {
+    pub fn tick(&mut self) {
+        self.now = self.now.saturating_add(1);
+        self.ticks += 1;
+        if self.ticks >= WINDOW_TICKS {
+            (self.previous_window, self.current_window, self.ticks) = (self.current_window, 0, 0);
+        }
+    }
+
+    /// Records a message from the leader.
+    pub fn heard(&mut self) {
+        self.current_window = self.current_window.max(self.now);
+        self.now = 0;
+    }
+
+    /// Discards the current silence after a leader change, which says nothing about a healthy leader's timing.
+    pub fn forget(&mut self) {
+        self.now = 0;
+    }
+
+    fn longest(&self) -> u32 {
+        self.previous_window.max(self.current_window)
+    }
+}
+
+impl Raft {
+    /// Returns the ticks of silence after which the leader is considered lost.
+    pub(super) fn election_timeout(&self) -> u32 {
+        let seen = self.silences.longest().saturating_mul(SILENCE_FACTOR);
+        seen.max(self.config.patience_ticks)
+            .min(self.config.election_ticks)
+            .max(1)
+    }
+
+    /// Returns the ticks of silence after which this server starts an election.
+    pub(super) fn randomized_timeout(&self) -> u32 {
+        match self.wait {
+            ElectionTimeout::Ticks(ticks) => ticks,
+            ElectionTimeout::Adaptive(drawn) => {
+                let election_timeout = self.election_timeout();
+                election_timeout + (drawn % u64::from(election_timeout)) as u32
+            }
+        }
+    }
+
+    pub(super) fn reset_election_timer(&mut self) {
+        self.ticks_since_election = 0;
+        self.wait = match (self.fast_retry_ticks(), self.role) {
+            (Some(fast_retry_ticks), _) => ElectionTimeout::Ticks(fast_retry_ticks),
+            // Candidates use the full timeout, because votes are written to disk however fast the network is.
+            (None, Role::Candidate) => {
+                let usual = self.config.election_ticks.max(1);
+                ElectionTimeout::Ticks(usual + (self.rng.next_u64() % u64::from(usual)) as u32)
+            }
+            (None, _) => ElectionTimeout::Adaptive(self.rng.next_u64()),
+        };
+    }
+}
