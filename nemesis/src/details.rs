@@ -2,6 +2,7 @@
 
 mod written;
 
+use crate::lag::FillerAmount;
 use crate::links::Shape;
 use crate::{Kind, PlannedFault, Target, When};
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,8 @@ use written::WrittenDetails;
 const WHEN_FILE: &str = "when.file";
 const WHEN_ON: &str = "when.on";
 const WHEN_SKIP: &str = "when.skip";
+/// Key of the field `filler` in [`Details::unknown`].
+const FILLER: &str = "filler";
 
 /// The optional fields of a [`PlannedFault`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +69,15 @@ impl Details {
         (self.unknown).extend((passes > 0).then(|| (WHEN_SKIP.into(), passes.into())));
     }
 
+    /// Returns `filler`: what the other servers take before the fault is healed.
+    pub(crate) fn filler(&self) -> Option<FillerAmount> {
+        FillerAmount::deserialize(self.unknown.get(FILLER)?).ok()
+    }
+
+    pub(crate) fn set_filler(&mut self, amount: Option<FillerAmount>) {
+        (self.unknown).extend(amount.map(|amount| (FILLER.into(), serde_json::json!(amount))));
+    }
+
     /// Makes the fault wait until one of the nodes `on` reaches the point. It is left out if none does in time.
     pub(crate) fn wait_for(&mut self, point: &Point, on: &Target, within: Duration) {
         self.when = Some(When {
@@ -80,7 +92,8 @@ impl Details {
     /// Returns the names of the fields that mean nothing.
     pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &String> {
         let is_used = |field: &str| {
-            [WHEN_FILE, WHEN_ON, WHEN_SKIP].contains(&field) && self.when_file().is_some()
+            field == FILLER
+                || [WHEN_FILE, WHEN_ON, WHEN_SKIP].contains(&field) && self.when_file().is_some()
         };
         self.unknown.keys().filter(move |field| !is_used(field))
     }
@@ -100,6 +113,11 @@ impl PlannedFault {
                 has_peers,
                 "hold, slow-link, transfer and the partition `one`",
             ),
+            (
+                FILLER,
+                isolates || matches!(kind, Kind::Kill | Kind::Hold),
+                "kill, hold and the partition `one`",
+            ),
             ("files", kind == Kind::Corrupt, "corrupt"),
             ("bits", kind == Kind::Corrupt, "corrupt"),
             ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
@@ -113,6 +131,7 @@ impl PlannedFault {
         }
         outside("bits", details.bits, 1, 1_000)
             .or(outside("delay_ms", details.delay_ms, 10, 10_000))
+            .or_else(|| details.filler()?.why_invalid())
             .or_else(|| {
                 let piece = details.piece.filter(|piece| ![512, 4096].contains(piece))?;
                 Some(format!(

@@ -18,6 +18,9 @@ mod compaction;
 mod filler;
 mod witness;
 
+pub(crate) use compaction::by_amount as write_filler;
+pub(crate) use filler::Amount as FillerAmount;
+
 use crate::catch_up::{self, Goal, highest_index};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::kill::Kill;

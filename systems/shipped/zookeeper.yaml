@@ -8,6 +8,7 @@ settings:
   reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be old; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
   snap.count: {default: 1000, from: 2, to: 10000000, help: log entries after which a snapshot is written, means: interval-entries}
   commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps at hand for followers; ZooKeeper takes anything below 500 as 500}
+  classpath: {default: /usr/share/java/zookeeper.jar, help: "the server's archives, by absolute path, such as /opt/zookeeper/lib/*"}
 
 server:
   files:
@@ -110,7 +111,7 @@ server:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -cp
-    - /etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar
+    - "/etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:{set.classpath}"
     - org.apache.zookeeper.server.quorum.QuorumPeerMain
     - "{dir}/zoo.cfg"
   ready: {tcp: srvr, ok: {field.Mode: [leader, follower]}}

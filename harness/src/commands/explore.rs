@@ -41,6 +41,9 @@ pub struct Explore {
     /// Kinds of fault to mix in between the injections, separated by commas, or `none`
     #[arg(long, value_delimiter = ',')]
     pub nemesis: Option<Vec<String>>,
+    /// Faults that the store does not promise to survive, separated by commas: power-loss, disk-error, disk-full, disk-slow
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
+    pub without: Vec<String>,
     /// Operations per second to aim at
     #[arg(long)]
     pub rate: Option<u64>,
@@ -99,11 +102,12 @@ pub fn run(args: &Explore) -> Result<u8> {
         Some(directory) => args.stored_spec(directory)?,
         None => explore::base_spec(args.resolve()?)?,
     };
+    let without = explore::excluded_faults(&args.without, &spec)?;
     let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
         let store = match resumed {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
-            None => args.create(&spec, &checked, session)?,
+            None => args.create(&spec, without, &checked, session)?,
         };
         let _hold = hold(store.path())?;
         let mut header = store.header()?;
@@ -170,6 +174,7 @@ impl Explore {
                 self.filesystem.is_some(),
                 self.workload.is_some(),
                 self.nemesis.is_some(),
+                !self.without.is_empty(),
             ]
             .contains(&true)
             || [
@@ -187,9 +192,16 @@ impl Explore {
         Spec::read(&Store::spec(directory))
     }
 
-    fn create(&self, spec: &Spec, checked: &Checked, session: &Session) -> Result<Store> {
+    fn create(
+        &self,
+        spec: &Spec,
+        without: Vec<String>,
+        checked: &Checked,
+        session: &Session,
+    ) -> Result<Store> {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut header = explore::header(spec, checked.system.as_ref(), seed);
+        header.without = without;
         if let Some(directory) = &self.earlier {
             let earlier = Store::at(directory).summary().map_err(Failure::usage)?;
             if earlier.exploration.system != header.system {

@@ -7,6 +7,7 @@ use crate::systems::store;
 use crate::tools::has;
 use crate::workplace::Workplace;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 const USAGE: i32 = 254;
@@ -79,6 +80,20 @@ fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
 }
 
 #[test]
+fn a_store_that_syncs_too_late_survives_an_exploration_without_power_losses() {
+    let flags = "--for 6s --set mistake=ack-before-sync --without power-loss,disk-error,disk-full";
+    let Some(explored) = Explored::new(Some("checkpointer"), flags, VALID) else {
+        return;
+    };
+    let sites = explored.summary["sites"].as_array().unwrap().iter();
+    let actions = sites.flat_map(|site| site["actions"].as_object().unwrap().keys());
+    assert_eq!(
+        Vec::from_iter(BTreeSet::from_iter(actions)),
+        ["delay", "kill"]
+    );
+}
+
+#[test]
 fn a_store_whose_writes_bypass_the_faulty_disk_is_unknown() {
     let flags = "--for 60s --nodes 1 --rate 40 --prefill 0B --set fsync=never --set directory=.";
     let Some(explored) = Explored::new(Some("journal"), flags, UNKNOWN) else {
@@ -104,6 +119,11 @@ fn what_cannot_be_explored_is_refused_with_the_reason() {
         ("explore --system null", "no servers"),
         ("explore --env loopback", "needs faulty disks"),
         ("explore .", "no explore.json"),
+        ("explore --without kill", "cannot exclude `kill`"),
+        (
+            "explore --without power-loss --nemesis power-loss",
+            "also listed under nemesis",
+        ),
     ] {
         let (code, _, stderr) = place.run(&Vec::from_iter(args.split(' ')));
         assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");

@@ -1,9 +1,10 @@
 //! The form in which schedules contain [`Details`].
 //!
 //! [`When`] cannot get new fields without breaking struct literals, so those of a crash point are kept in
-//! [`Details::unknown`], under keys of their own. These types move them there and back.
+//! [`Details::unknown`], under keys of their own, and so is `filler`. These types move them there and back.
 
-use super::{Details, WHEN_FILE, WHEN_ON, WHEN_SKIP};
+use super::{Details, FILLER, WHEN_FILE, WHEN_ON, WHEN_SKIP};
+use crate::lag::FillerAmount;
 use crate::{Target, When};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -28,6 +29,8 @@ pub(super) struct WrittenDetails {
     piece: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     task: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    filler: Option<FillerAmount>,
     #[serde(flatten, skip_serializing)]
     unknown: BTreeMap<String, Value>,
 }
@@ -60,6 +63,11 @@ struct WrittenWhen {
 impl From<WrittenDetails> for Details {
     fn from(written: WrittenDetails) -> Self {
         let mut unknown = written.unknown;
+        unknown.extend(
+            written
+                .filler
+                .map(|amount| (FILLER.to_owned(), serde_json::json!(amount))),
+        );
         let when = written.when.map(|when| {
             unknown.extend(when.file.map(|file| (WHEN_FILE.to_owned(), file.into())));
             unknown.extend(
@@ -95,6 +103,7 @@ impl From<Details> for WrittenDetails {
     fn from(details: Details) -> Self {
         let file = details.when_file().map(str::to_owned);
         let (on, skip) = (details.when_on(), details.when_skip());
+        let filler = details.filler();
         let when = details.when.map(|when| WrittenWhen {
             file,
             on,
@@ -116,6 +125,7 @@ impl From<Details> for WrittenDetails {
             delay_ms: details.delay_ms,
             piece: details.piece,
             task: details.task,
+            filler,
             unknown: details.unknown,
         }
     }

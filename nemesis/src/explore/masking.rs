@@ -1,7 +1,7 @@
 //! Keeps one shallow bug from hiding all others.
 //!
 //! A round ends at its first violation. If a store fails at nearly every power loss, each round would end after a few injections
-//! with the same bug at another point. Such faults are therefore left out of most rounds.
+//! with the same bug at another point. Such faults are therefore left out of most rounds. The user can also exclude faults from all.
 
 use crate::Kind;
 
@@ -14,7 +14,11 @@ const MAX_EPISODES_PER_FAILURE: u32 = 4;
 const PERIOD: u32 = 4;
 
 #[derive(Default)]
-pub(crate) struct Masking([Tally; GROUPS.len()]);
+pub(crate) struct Masking {
+    tallies: [Tally; GROUPS.len()],
+    /// The kinds that every round leaves out.
+    pub excluded: Vec<Kind>,
+}
 
 #[derive(Default)]
 struct Tally {
@@ -27,7 +31,7 @@ struct Tally {
 impl Masking {
     /// Records an episode with faults of these kinds.
     pub fn note_episode(&mut self, kinds: &[Kind], has_failed: bool) {
-        for (group, tally) in GROUPS.iter().zip(&mut self.0) {
+        for (group, tally) in GROUPS.iter().zip(&mut self.tallies) {
             if kinds.iter().any(|kind| group.contains(kind)) {
                 tally.episodes += 1;
                 tally.failures += u32::from(has_failed);
@@ -37,8 +41,8 @@ impl Masking {
 
     /// Returns the kinds of fault that the next round leaves out.
     pub fn begin_round(&mut self) -> Vec<Kind> {
-        let mut omitted = Vec::new();
-        for (group, tally) in GROUPS.iter().zip(&mut self.0) {
+        let mut omitted = self.excluded.clone();
+        for (group, tally) in GROUPS.iter().zip(&mut self.tallies) {
             if tally.failures >= MIN_FAILURES
                 && tally.episodes <= tally.failures * MAX_EPISODES_PER_FAILURE
             {

@@ -21,8 +21,8 @@ pub(crate) mod sites;
 pub use action::Action;
 pub(crate) use action::fault;
 
-use crate::PlannedFault;
 use crate::names::named;
+use crate::{Kind, PlannedFault};
 use masking::Masking;
 use parking_lot::{Mutex, MutexGuard};
 use scenario::Scenarios;
@@ -138,6 +138,19 @@ impl Explorer {
             recovery: Duration::ZERO,
             actions: Vec::new(),
         }))
+    }
+
+    /// The kinds of fault that a search can do without. Kills and network faults are needed to reach its phases.
+    pub const EXCLUDABLE: [Kind; 4] = [
+        Kind::PowerLoss,
+        Kind::DiskError,
+        Kind::DiskFull,
+        Kind::DiskSlow,
+    ];
+
+    /// Keeps the search from injecting faults of this kind, which is one of [`Self::EXCLUDABLE`].
+    pub fn exclude(&self, kind: Kind) {
+        self.state().masking.excluded.push(kind);
     }
 
     /// Adds a site of an earlier search, with how often each action was tried there. Sites are to be added in their order.

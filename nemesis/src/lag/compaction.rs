@@ -1,6 +1,6 @@
 //! Waits until the other servers should have discarded the entries that an absent follower needs.
 
-use super::filler::{self, Filler};
+use super::filler::{self, Amount, Filler};
 use crate::{Context, Error, Result, View, catch_up};
 use futures::future::join_all;
 use std::time::Duration;
@@ -109,6 +109,13 @@ pub(super) async fn by_writes(
     take_snapshots(ctx, follower).await;
     sleep_until(began + hold).await;
     Ok(filler)
+}
+
+/// Writes this amount of filler, or as much as the time allows, and has the other servers take snapshots.
+pub(crate) async fn by_amount(ctx: &Context, absent: &NodeId, amount: Amount) {
+    let deadline = Instant::now() + TIMEOUT;
+    let _ = timeout_at(deadline, Filler::write(ctx, absent, amount)).await;
+    take_snapshots(ctx, absent).await;
 }
 
 /// A server may refuse, because it is writing a snapshot or has nothing new. Whether the log was compacted shows later.

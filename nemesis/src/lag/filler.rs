@@ -4,17 +4,24 @@
 //! lets the switch prove that a follower has not received them.
 
 use crate::catch_up::{FIRST_KEY, request_timeout};
+use crate::details::outside;
 use crate::{Context, Stream};
 use checker::{Key, Op, Outcome, Ret, Value};
 use futures::future::join_all;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
 
-const WRITERS: usize = 8;
+const KEYS: usize = 8;
+/// Writers of small values, where the number of log entries counts. Stores commit concurrent writes in batches.
+const SMALL_VALUE_WRITERS: usize = 32;
+const SMALL_VALUE_BYTES: u64 = 16;
+/// The load alone soon writes this many log entries.
+const FEW_ENTRIES: u64 = 500;
 /// Bounds of the length of a value. Every store that can be prefilled takes the smaller one.
 const VALUE_BYTES: (u64, u64) = (1 << 10, 32 << 10);
 /// Values are made larger if a store retains more than this many of them.
@@ -24,8 +31,51 @@ const ALPHABET: &[u8; 64] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX
 /// Pause after a failed write, before the next server is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// The field `filler` of a scheduled fault: how much the other servers take while its node is away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Amount {
+    pub writes: u64,
+    /// The length of each value.
+    pub bytes: u64,
+}
+
+impl Amount {
+    /// Returns what exceeds the log that a system retains, or `None` if it declares none or the load is enough.
+    pub fn beyond_retained_log(system: &dyn System) -> Option<Self> {
+        let entries = system.monitor().and_then(|monitor| monitor.entries_kept());
+        let retained_bytes = system
+            .snapshots()
+            .map_or(0, |snapshots| snapshots.rules().retained_bytes);
+        let (writes, bytes) = match entries {
+            _ if !is_supported(system) => return None,
+            Some(entries) if entries > FEW_ENTRIES => (entries, SMALL_VALUE_BYTES),
+            _ if retained_bytes > 0 => {
+                let bytes = Filler::new(retained_bytes).value_bytes;
+                (retained_bytes.div_ceil(bytes), bytes)
+            }
+            _ => return None,
+        };
+        let writes = (writes + writes / 20).min(Self::MAX_WRITES);
+        Some(Self { writes, bytes })
+    }
+
+    const MAX_WRITES: u64 = 1_000_000;
+
+    /// Returns a message if it is out of bounds.
+    pub fn why_invalid(self) -> Option<String> {
+        outside("filler.writes", Some(self.writes), 1, Self::MAX_WRITES).or(outside(
+            "filler.bytes",
+            Some(self.bytes),
+            SMALL_VALUE_BYTES,
+            VALUE_BYTES.1,
+        ))
+    }
+}
+
 pub(super) struct Filler {
     value_bytes: u64,
+    writers: usize,
     acknowledged: AtomicU64,
     /// For each writer with an acknowledged write: the last such value, and the one that it has sent since.
     last_values: Mutex<BTreeMap<usize, [Value; 2]>>,
@@ -40,16 +90,29 @@ pub(super) fn is_supported(system: &dyn System) -> bool {
 }
 
 fn key(writer: usize) -> Key {
-    Key::Int(FIRST_KEY + 1 + writer as i64)
+    Key::Int(FIRST_KEY + 1 + (writer % KEYS) as i64)
 }
 
 impl Filler {
     pub fn new(retained_bytes: u64) -> Self {
         Self {
             value_bytes: (retained_bytes / MAX_RETAINED_WRITES).clamp(VALUE_BYTES.0, VALUE_BYTES.1),
+            writers: KEYS,
             acknowledged: AtomicU64::new(0),
             last_values: Mutex::default(),
         }
+    }
+
+    /// Writes this amount to the servers other than `absent`.
+    pub async fn write(ctx: &Context, absent: &NodeId, amount: Amount) {
+        let is_small = amount.bytes < VALUE_BYTES.0;
+        let filler = Self {
+            value_bytes: amount.bytes,
+            writers: if is_small { SMALL_VALUE_WRITERS } else { KEYS },
+            ..Self::new(0)
+        };
+        let entropy = amount.writes * amount.bytes * 6 / 8;
+        filler.fill(ctx, absent, entropy).await;
     }
 
     /// Returns the entropy of the acknowledged values, in bytes.
@@ -80,7 +143,7 @@ impl Filler {
     pub async fn fill(&self, ctx: &Context, absent: &NodeId, goal: u64) {
         let mut nodes = ctx.node_ids();
         nodes.retain(|node| node != absent);
-        join_all((0..WRITERS).map(|writer| self.run_writer(ctx, &nodes, writer, goal))).await;
+        join_all((0..self.writers).map(|writer| self.run_writer(ctx, &nodes, writer, goal))).await;
     }
 
     async fn run_writer(&self, ctx: &Context, nodes: &[NodeId], writer: usize, goal: u64) {

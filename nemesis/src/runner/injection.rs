@@ -37,6 +37,7 @@ impl Run<'_> {
         let Some((begun, end)) = self.start(fault, aim, in_force).await? else {
             return Ok(None);
         };
+        self.write_filler(&begun).await;
         // A stop ends the wait, not the healing.
         if fault.kind.definition().lasts == Lasts::AsDrawn {
             self.wait(end, Some(group)).await?;
@@ -85,6 +86,16 @@ impl Run<'_> {
         let end = self.ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
         self.note(&begun.record(Step::Effective, effect)).await?;
         Ok(Some((begun, end)))
+    }
+
+    /// Writes the `filler` of a fault that is in force, if it has any. A stop of the run ends this early.
+    pub(super) async fn write_filler(&self, begun: &Injection) {
+        if let (Some(amount), [absent, ..]) = (begun.fault.details.filler(), &begun.aim.nodes[..]) {
+            tokio::select! {
+                () = stopped(self.stop.clone()) => {}
+                () = crate::lag::write_filler(self.ctx, absent, amount) => {}
+            }
+        }
     }
 
     /// Records that a fault is about to be healed, and gives the servers the settings that it brings.

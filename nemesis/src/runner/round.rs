@@ -44,7 +44,7 @@ pub(super) struct Round<'r, 'a> {
     stream: Mutex<Stream>,
     /// The actions that this cluster allows and this round uses.
     actions: Vec<Action>,
-    /// The kinds of fault that this round leaves out, because they would end it with a known violation.
+    /// The kinds of fault that this round leaves out: excluded ones, and those that would end it with a known violation.
     omitted: Vec<Kind>,
     can_transfer: bool,
     episode: Mutex<Episode>,
@@ -71,6 +71,7 @@ impl<'r, 'a> Round<'r, 'a> {
             surroundings.nodes >= action.min_nodes() && is_available(action.kind())
         };
         let mut actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
+        actions.retain(|action| !explorer.state().masking.excluded.contains(&action.kind()));
         explorer.state().actions.clone_from(&actions);
         let omitted = explorer.state().masking.begin_round();
         actions.retain(|action| !omitted.contains(&action.kind()));

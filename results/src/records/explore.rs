@@ -24,6 +24,8 @@ pub struct Exploration {
     pub environment: String,
     /// `ordered` or `posix`.
     pub filesystem: String,
+    /// The kinds of fault that the user has excluded, sorted.
+    pub without: Vec<String>,
     /// The settings that the user has fixed.
     pub settings: BTreeMap<String, String>,
     /// The release of shakedown, and when it began.
@@ -50,13 +52,14 @@ pub struct Exploration {
 impl Exploration {
     /// Returns whether both test the same store under the same conditions, so that their coverage adds up.
     pub fn has_subject_of(&self, other: &Self) -> bool {
-        (&self.system, self.nodes, &self.filesystem, &self.settings)
-            == (
-                &other.system,
-                other.nodes,
-                &other.filesystem,
-                &other.settings,
-            )
+        self.without == other.without
+            && (&self.system, self.nodes, &self.filesystem, &self.settings)
+                == (
+                    &other.system,
+                    other.nodes,
+                    &other.filesystem,
+                    &other.settings,
+                )
     }
 }
 

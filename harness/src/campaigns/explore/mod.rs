@@ -30,6 +30,7 @@ use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::{Span, Spec};
 use checker::Validity;
+use itertools::Itertools;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::several;
 use results::explore::{Entry, Exploration, Round, Store, Summary};
@@ -97,6 +98,25 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     header
 }
 
+/// Returns the kinds of fault to exclude as a header has them, or an error if the search cannot do without one.
+pub(crate) fn excluded_faults(names: &[String], spec: &Spec) -> Result<Vec<String>> {
+    let excludable = Explorer::EXCLUDABLE.map(nemesis::Kind::name);
+    for name in names {
+        if !excludable.contains(&name.as_str()) {
+            let choices = excludable.join(", ");
+            return Err(Failure::usage(format!(
+                "without: cannot exclude `{name}`. Choose from {choices}"
+            )));
+        }
+        if spec.nemesis.contains(name) {
+            return Err(Failure::usage(format!(
+                "without: `{name}` is also listed under nemesis. Remove one of them"
+            )));
+        }
+    }
+    Ok(names.iter().cloned().sorted().dedup().collect())
+}
+
 /// Runs or resumes the exploration in a directory that the caller holds, and publishes it.
 pub(crate) async fn search(
     store: &Store,
@@ -151,6 +171,9 @@ impl<'a> Search<'a> {
             let hash = workloads::seed::derive(0, &site.to_string());
             part.is_none_or(|part| part.has(hash as usize))
         });
+        for name in &header.without {
+            explorer.exclude(name.parse().map_err(Failure::usage)?);
+        }
         let summary = Summary::new(&header, &entries);
         for known in &summary.sites {
             // What a later release has added is left to that release.

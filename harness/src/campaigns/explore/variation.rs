@@ -30,9 +30,6 @@ const OTHER_FAULTS: [Kind; 9] = [
 /// Seconds of writes between two snapshots, in tenths. Rounds take these in turn: short intervals reach the points of a
 /// snapshot sooner, and long ones keep damage from being repaired by the next.
 const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
-/// A store whose log must grow for longer than this before a follower is left behind gets background writes.
-const MAX_ABSENCE_SECONDS: u64 = 3;
-const MAX_BACKGROUND_RATE: u64 = 2_000;
 const BACKGROUND_KEYS: u64 = 200;
 /// A server that recovers more slowly than this under load nearly always needs a snapshot.
 const SLOW_RECOVERY: Duration = Duration::from_secs(1);
@@ -162,25 +159,6 @@ pub(super) fn draw(
         if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) < thirds) {
             set_unless_given(&mut spec, key, value.clone());
         }
-    }
-
-    let kept = check(&spec)?
-        .system
-        .monitor()
-        .and_then(|monitor| monitor.entries_kept());
-    let needed_rate = (kept.unwrap_or(0) / MAX_ABSENCE_SECONDS).min(MAX_BACKGROUND_RATE);
-    if needed_rate > writes
-        && spec.nodes >= 3
-        && base.background.is_none()
-        && prefill::takes_texts(system)
-        && index % 2 == 1
-    {
-        spec.background = Some(Background {
-            rate: needed_rate,
-            value: Size(64),
-            keys: BACKGROUND_KEYS,
-            ..Background::default()
-        });
     }
     Ok(spec)
 }

@@ -67,7 +67,7 @@ fn joined(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploratio
         same_program(directory, &all.program, &header.program, BUILD_ONCE)?;
         if !header.has_subject_of(&all) {
             let why = format!(
-                "its system, nodes, file system or settings differ from those of {}",
+                "its system, nodes, file system, excluded faults or settings differ from those of {}",
                 directories[0].display()
             );
             return Err(why).usage_at(directory);

@@ -58,12 +58,13 @@ pub fn control_of(test: &str) -> String {
     format!("{test}-control")
 }
 
-/// Returns a planned spec without its environment, and whether it is that of an exploration.
-fn comparable(mut planned: serde_json::Value) -> Option<(Spec, bool)> {
+/// Returns a planned spec without its environment, and the faults that it excludes if it is that of an exploration.
+fn comparable(mut planned: serde_json::Value) -> Option<(Spec, Option<serde_json::Value>)> {
     let fields = planned.as_object_mut()?;
     fields.remove("env");
-    let is_exploration = fields.remove("explore").is_some();
-    Some((serde_json::from_value(planned).ok()?, is_exploration))
+    let without = fields.remove("without").unwrap_or_default();
+    let without = fields.remove("explore").map(|_| without);
+    Some((serde_json::from_value(planned).ok()?, without))
 }
 
 fn version(run: &Path) -> Option<String> {

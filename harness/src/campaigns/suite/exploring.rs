@@ -30,6 +30,7 @@ pub async fn explore(
     let spec = test.exploration_spec()?;
     let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
     let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
+    header.without = test.excluded_faults();
     let store = match latest(night, test.name())? {
         Some((store, last))
             if store.path().starts_with(night.path())

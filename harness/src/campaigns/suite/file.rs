@@ -62,6 +62,7 @@ struct Extras {
     seeds: Option<Vec<u64>>,
     expect: Mapping,
     explore: Option<Span>,
+    without: Vec<String>,
     finds: Option<String>,
     from: Option<String>,
     release: Option<String>,
@@ -88,12 +89,13 @@ impl Extras {
 }
 
 /// Their names.
-const EXTRAS: [&str; 15] = [
+const EXTRAS: [&str; 16] = [
     "name",
     "repeats",
     "seeds",
     "expect",
     "explore",
+    "without",
     "finds",
     "from",
     "vary",
@@ -202,6 +204,9 @@ impl File<'_> {
             {
                 let problem = format!("{field}: cannot be combined with `explore`");
                 return Err(self.refuse(&entry, problem));
+            }
+            if extras.explore.is_none() && !extras.without.is_empty() {
+                return Err(self.refuse(&entry, "without: is for a test with `explore`"));
             }
             let fields = resolve_fields(fields, self.origin);
             let fields = self.over_file(&entry, extras.from.as_deref(), fields)?;
@@ -410,7 +415,9 @@ impl File<'_> {
             if extras.explore.is_some() {
                 // An exploration has no metrics that the suite's thresholds could apply to.
                 test.expect = Expectations::default();
-                test.mark_as_exploration();
+                let without = explore::excluded_faults(&extras.without, &test.spec)
+                    .map_err(|why| self.refuse(&entry, why))?;
+                test.mark_as_exploration(&without);
             }
             tests.push(test);
         }

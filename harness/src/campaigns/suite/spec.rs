@@ -12,8 +12,8 @@ use itertools::Itertools;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
 
-/// Key in the settings of a test's spec that marks the test as an exploration. [`Test`] cannot get new fields without breaking
-/// struct literals.
+/// Key in the settings of a test's spec that marks the test as an exploration. Its value lists the excluded faults. [`Test`]
+/// cannot get new fields without breaking struct literals.
 const EXPLORE: &str = "suite:explore";
 
 /// A suite.
@@ -116,9 +116,18 @@ impl Test {
         self.spec.settings.contains_key(EXPLORE)
     }
 
-    pub(super) fn mark_as_exploration(&mut self) {
+    pub(super) fn mark_as_exploration(&mut self, excluded_faults: &[String]) {
         let settings = &mut self.spec.settings;
-        settings.insert(EXPLORE.into(), Setting(String::new()));
+        settings.insert(EXPLORE.into(), Setting(excluded_faults.join(",")));
+    }
+
+    /// Returns the kinds of fault that its exploration does not inject.
+    pub(super) fn excluded_faults(&self) -> Vec<String> {
+        let lists = self.spec.settings.get(EXPLORE).into_iter();
+        lists
+            .flat_map(|list| list.0.split_terminator(','))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns what the rounds of its exploration have in common.
@@ -135,6 +144,10 @@ impl Test {
         }
         let mut fields = serde_json::to_value(self.exploration_spec()?)?;
         fields["explore"] = self.spec.time.to_string().into();
+        let without = self.excluded_faults();
+        if !without.is_empty() {
+            fields["without"] = without.into();
+        }
         Ok(fields)
     }
 

@@ -1,7 +1,8 @@
 //! Leaves a follower behind until the log no longer reaches back to it, and injects while it catches up.
 //!
 //! Unlike the fault `lag`, this works for stores that do not tell where their log begins: the absence is then lengthened until
-//! the follower reports a snapshot. A replay keeps the follower away for the time that it took.
+//! the follower reports a snapshot. If the store retains more of its log than the load writes in a moment, filler is written
+//! meanwhile. A replay writes the same, and keeps the follower away for the time that it took.
 
 use super::window::{Window, roles};
 use super::{Round, Victim};
@@ -9,7 +10,9 @@ use crate::catch_up::highest_index;
 use crate::explore::scenario::MAX_ABSENCE;
 use crate::explore::{Action, Role, fault};
 use crate::hold::Packets;
+use crate::lag::FillerAmount;
 use crate::links::Shape;
+use crate::runner::injection::Injection;
 use crate::runner::{Go, SETTLE_PAUSE};
 use crate::snapshots::SnapshotCounter;
 use crate::{Kind, PlannedFault, Result, Target, View};
@@ -29,7 +32,7 @@ impl Round<'_, '_> {
             return Ok(None);
         };
         let began = Instant::now();
-        let goal = self.await_compaction(&node).await?;
+        let goal = self.await_compaction(&absence).await?;
         if let Some(scheduled) = self.episode.lock().faults.last_mut() {
             scheduled.duration_ms = began.elapsed().as_millis() as u64 * 3 / 2;
         }
@@ -58,17 +61,19 @@ impl Round<'_, '_> {
             2 | 3 if can(Action::HoldLink) => (Kind::Hold, Some(Packets::Incoming.into())),
             _ => (Kind::Kill, None),
         };
-        PlannedFault {
-            variant,
-            ..fault(kind, Target::Follower, 0)
-        }
+        let mut absence = fault(kind, Target::Follower, 0);
+        absence.variant = variant;
+        let filler = FillerAmount::beyond_retained_log(self.run.ctx.system.as_ref());
+        absence.details.set_filler(filler);
+        absence
     }
 
     /// Waits until the others should have discarded the entries that the absent node needs. Returns their highest index.
-    async fn await_compaction(&self, absent: &NodeId) -> Result<u64> {
-        let (ctx, began) = (self.run.ctx, Instant::now());
+    async fn await_compaction(&self, injection: &Injection) -> Result<u64> {
+        let (ctx, began, absent) = (self.run.ctx, Instant::now(), &injection.aim.nodes[0]);
         let look = || View::without(ctx, std::slice::from_ref(absent));
         let needed = highest_index(&look().await) + ENTRIES_IN_FLIGHT;
+        self.run.write_filler(injection).await;
         let monitor = ctx.system.monitor();
         let entries_kept = monitor.and_then(|monitor| monitor.entries_kept());
         let absence = self.explorer.state().scenarios.absence;

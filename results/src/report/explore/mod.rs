@@ -254,6 +254,10 @@ fn untested(summary: &Summary) -> Vec<Text> {
         _ => None,
     };
     lines.extend(transfers.map(str::to_owned));
+    let without = &summary.exploration.without;
+    if !without.is_empty() {
+        lines.push(format!("Excluded on request: {}.", without.join(", ")));
+    }
     lines.into_iter().map(Text::from).collect()
 }
 

@@ -46,6 +46,7 @@ CRASHES = ("kill", "power-loss")
 ERRORS = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC}
 APPENDS_PER_LIST = 100
 MAX_RESTARTS = 4
+FILLER_TIMEOUT_S = 30
 # Time for a call that was let through to finish, and for acknowledgements that did not wait for the disk to arrive.
 GRACE_S = 0.03
 # What `*` stands for in the name of a point: numbers, hashes, and the random parts of temporary names.
@@ -197,7 +198,30 @@ class TracedCluster(Cluster):
                 lost += [f"; {node} lost {text}" for text in self.disks[node].lose_power("variant" in fault)] if kind != "kill" else []
         self.events.append(f"{self.now():.1f} s: {kind} of {', '.join(nodes)}{where}{''.join(lost)}")
         self.last_hit = nodes
+        if "filler" in fault:
+            self.write_filler([node for node in NODES if node not in nodes], **fault["filler"])
         return nodes
+
+    def write_filler(self, nodes: list[str], writes: int, bytes: int) -> None:
+        """Makes the log of these servers grow beyond what they retain for an absent one."""
+        acknowledged: list[None] = []
+        deadline = time.monotonic() + FILLER_TIMEOUT_S
+
+        def run(node: str) -> None:
+            perform = self.client(node)
+            while len(acknowledged) < writes and time.monotonic() < deadline:
+                with contextlib.suppress(*NO_ANSWER):
+                    perform({"f": "write", "key": random.randrange(8), "value": os.urandom(bytes // 2).hex()})
+                    acknowledged.append(None)
+
+        writers = [threading.Thread(target=run, args=[node]) for node in 4 * nodes]
+        for writer in writers:
+            writer.start()
+        for writer in writers:
+            writer.join()
+        for node, step in itertools.product(nodes, listed(STORE.get("snapshots", {}).get("take", []))):
+            with contextlib.suppress(*NO_ANSWER):
+                self.request(step, node)
 
     def transfer(self, leaders: list[str], peers: str) -> list[str]:
         for leader in leaders:
