@@ -8,9 +8,10 @@ settings:
   reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be old; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
   snap.count: {default: 1000, from: 2, to: 10000000, help: log entries after which a snapshot is written, means: interval-entries}
   commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps at hand for followers; ZooKeeper takes anything below 500 as 500}
-  classpath: {default: /usr/share/java/zookeeper.jar, help: "the server's archives, by absolute path, such as /opt/zookeeper/lib/*"}
+  home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
 
 server:
+  jar: ["{set.home}/lib/zookeeper-3*.jar", "{set.home}/zookeeper-3*.jar", "{set.home}/zookeeper.jar"]
   files:
     zoo.cfg: |
       tickTime=500
@@ -23,6 +24,7 @@ server:
       4lw.commands.whitelist=*
       maxClientCnxns=0
       reconfigEnabled=true
+      standaloneEnabled=false
       {servers}
     data/myid: "{number}"
     backup.py: |
@@ -111,7 +113,7 @@ server:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -cp
-    - "/etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:{set.classpath}"
+    - "/etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:{set.home}/zookeeper.jar:{set.home}/lib/*"
     - org.apache.zookeeper.server.quorum.QuorumPeerMain
     - "{dir}/zoo.cfg"
   ready: {tcp: srvr, ok: {field.Mode: [leader, follower]}}

@@ -328,9 +328,8 @@ impl File<'_> {
         for mut test in std::mem::take(tests) {
             let missing = match (&test.release, &self.overrides.releases) {
                 (Some(release), Some(folder)) => {
-                    super::releases::find(&test.spec.system, release, folder)
-                        .map(|found| test.binary = found)
-                        .err()
+                    let release = release.clone();
+                    super::releases::select(&mut test, &release, folder).err()
                 }
                 (Some(_), None) => None,
                 (None, _) => {

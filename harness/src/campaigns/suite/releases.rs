@@ -1,5 +1,7 @@
 //! The programs of the releases that tests name. Users fetch them; nothing is downloaded here.
 
+use super::spec::Test;
+use crate::spec::Setting;
 use std::path::{Path, PathBuf};
 use systems::registry::{self, Options};
 
@@ -19,6 +21,44 @@ pub fn is_of(version: &str, release: &str) -> bool {
     let rest =
         number(version).and_then(|found| found.strip_prefix(number(release).unwrap_or(release)));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// The setting that tells a store with a Java archive where it is installed.
+pub const HOME: &str = "home";
+
+/// Makes a test run this release from below `releases`, unless that is the installed one.
+pub fn select(test: &mut Test, release: &str, releases: &Path) -> Result<(), String> {
+    let system = &test.spec.system;
+    let description = registry::described(system).map_err(|error| error.to_string())?;
+    let java_store = description
+        .filter(|store| !store.server.jar.is_empty() && store.settings.contains_key(HOME));
+    let Some(store) = java_store else {
+        test.binary = find(system, release, releases)?;
+        return Ok(());
+    };
+    let home = releases.join(format!("{}-{release}", store.system));
+    let home = std::path::absolute(home).map_err(|error| error.to_string())?;
+    let mut options = Options::default();
+    if home.is_dir() {
+        options
+            .settings
+            .insert(HOME.into(), home.display().to_string());
+    }
+    let settings = options.settings.clone();
+    let versions = registry::by_name(system, options).map(|system| system.versions());
+    if !(versions.iter().flatten()).any(|(_, version)| is_of(version, release)) {
+        return Err(format!(
+            "{} {release} is not installed, and its archives are not below {}",
+            store.system,
+            home.display()
+        ));
+    }
+    (test.spec.settings).extend(
+        settings
+            .into_iter()
+            .map(|(key, value)| (key, Setting(value))),
+    );
+    Ok(())
 }
 
 /// The program of a release below `releases`; none if the installed one is of it.

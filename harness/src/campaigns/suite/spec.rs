@@ -139,10 +139,19 @@ impl Test {
 
     /// Returns its spec as the plan of a night records it.
     pub(super) fn planned_spec(&self) -> Result<serde_json::Value> {
-        if !self.is_exploration() {
-            return Ok(serde_json::to_value(&self.spec)?);
+        let mut spec = if self.is_exploration() {
+            self.exploration_spec()?
+        } else {
+            self.spec.clone()
+        };
+        // Where a release is kept differs between machines.
+        if self.release.is_some() {
+            spec.settings.remove(super::releases::HOME);
         }
-        let mut fields = serde_json::to_value(self.exploration_spec()?)?;
+        let mut fields = serde_json::to_value(spec)?;
+        if !self.is_exploration() {
+            return Ok(fields);
+        }
         fields["explore"] = self.spec.time.to_string().into();
         let without = self.excluded_faults();
         if !without.is_empty() {
