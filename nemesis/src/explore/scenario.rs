@@ -2,11 +2,15 @@
 //!
 //! Shares are of time and not of episodes, because leaving a follower behind takes one store a second and another a minute.
 
+use super::Phase;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a follower is first kept away from a store that does not tell when its log is compacted.
 const FIRST_ABSENCE: Duration = Duration::from_millis(1_500);
+const COSTLY_ABSENCE: Duration = Duration::from_secs(3);
+/// A scenario's time is charged at this fraction while its sites lag behind those of the steady phase.
+const LAGGING_DISCOUNT: u32 = 4;
 /// Maximum time for which a follower is kept away.
 pub(crate) const MAX_ABSENCE: Duration = Duration::from_secs(24);
 
@@ -30,6 +34,16 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
+    /// Returns the phase that only this scenario brings about.
+    pub fn own_phase(self) -> Option<Phase> {
+        match self {
+            Self::CatchUp => Some(Phase::CatchUp),
+            Self::Maintenance => Some(Phase::Maintenance),
+            Self::Rejoin => Some(Phase::Join),
+            Self::Steady | Self::Membership | Self::OtherFault | Self::Idle => None,
+        }
+    }
+
     /// Returns its share of the time, relative to the others.
     fn weight(self) -> u32 {
         match self {
@@ -46,6 +60,8 @@ pub(crate) struct Scenarios {
     spent: BTreeMap<Scenario, Duration>,
     /// How long the next follower is kept away, unless the store tells when that is long enough.
     pub absence: Duration,
+    /// How long the last follower was away.
+    pub last_absence: Duration,
 }
 
 impl Default for Scenarios {
@@ -53,11 +69,17 @@ impl Default for Scenarios {
         Self {
             spent: BTreeMap::new(),
             absence: FIRST_ABSENCE,
+            last_absence: Duration::ZERO,
         }
     }
 }
 
 impl Scenarios {
+    /// Returns whether leaving a follower behind takes so long that each catch-up should be used for many injections.
+    pub fn is_catch_up_costly(&self) -> bool {
+        self.last_absence >= COSTLY_ABSENCE
+    }
+
     /// Returns the one of these that is furthest behind its share.
     pub fn next(&self, possible: &[Scenario]) -> Scenario {
         // The head start makes the scenarios with the largest shares come first.
@@ -69,7 +91,14 @@ impl Scenarios {
         (possible.iter().copied().min_by_key(used)).unwrap_or(Scenario::Steady)
     }
 
-    pub fn note(&mut self, scenario: Scenario, took: Duration) {
+    /// Charges a scenario for an episode. `is_lagging` tells whether its own sites are mostly untried although the steady ones
+    /// are mostly tried.
+    pub fn note(&mut self, scenario: Scenario, took: Duration, is_lagging: bool) {
+        let took = if is_lagging {
+            took / LAGGING_DISCOUNT
+        } else {
+            took
+        };
         *self.spent.entry(scenario).or_default() += took;
     }
 
@@ -88,14 +117,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_scenario_gets_its_share_of_the_time_and_no_more() {
+    fn a_slow_scenario_gets_its_share_of_the_time_and_more_only_while_it_lags() {
+        assert_eq!(count_catch_ups(false), 10);
+        assert!(count_catch_ups(true) > 30);
+    }
+
+    fn count_catch_ups(is_lagging: bool) -> u32 {
         let (mut scenarios, mut catch_ups) = (Scenarios::default(), 0);
         for _ in 0..143 {
             let next = scenarios.next(&[Scenario::Steady, Scenario::CatchUp]);
             catch_ups += u32::from(next == Scenario::CatchUp);
             let seconds = if next == Scenario::CatchUp { 10 } else { 1 };
-            scenarios.note(next, Duration::from_secs(seconds));
+            scenarios.note(
+                next,
+                Duration::from_secs(seconds),
+                is_lagging && next == Scenario::CatchUp,
+            );
         }
-        assert_eq!(catch_ups, 10);
+        catch_ups
     }
 }

@@ -312,6 +312,19 @@ impl Sites {
         sites
     }
 
+    /// Returns whether the share of this phase's sites that were tried is less than half that of the steady phase.
+    pub fn is_lagging(&self, phase: Phase) -> bool {
+        let tried_and_known = |phase| {
+            let tried = self
+                .in_phase(phase)
+                .filter(|(_, known)| !known.tries.is_empty());
+            (tried.count(), self.in_phase(phase).count())
+        };
+        let ((tried, known), (steady_tried, steady_known)) =
+            (tried_and_known(phase), tried_and_known(Phase::Steady));
+        2 * tried * steady_known < steady_tried * known
+    }
+
     pub fn coverage(&self) -> (usize, usize) {
         let sites = || {
             self.known

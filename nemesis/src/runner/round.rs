@@ -342,7 +342,10 @@ impl<'r, 'a> Round<'r, 'a> {
         let kinds = Vec::from_iter(episode.faults.iter().map(|fault| fault.kind));
         state.masking.note_episode(&kinds, !is_verified);
         if is_verified {
-            state.scenarios.note(scenario, took);
+            let is_lagging = scenario
+                .own_phase()
+                .is_some_and(|phase| state.sites.is_lagging(phase));
+            state.scenarios.note(scenario, took, is_lagging);
         } else if let Some(first) = episode.hits.first() {
             state.sites.note_violation(first.action);
         }

@@ -33,6 +33,7 @@ impl Round<'_, '_> {
         };
         let began = Instant::now();
         let goal = self.await_compaction(&absence).await?;
+        self.explorer.state().scenarios.last_absence = began.elapsed();
         if let Some(scheduled) = self.episode.lock().faults.last_mut() {
             scheduled.duration_ms = began.elapsed().as_millis() as u64 * 3 / 2;
         }

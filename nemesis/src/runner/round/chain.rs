@@ -92,8 +92,10 @@ impl Round<'_, '_> {
         next.is_degraded = window.is_degraded;
         // Leaving a follower behind takes long, so its catch-up is interrupted more often than a recovery.
         let percent = if next.phase == Phase::CatchUp { 70 } else { 35 };
-        next.only_rare =
-            injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(100) >= percent;
+        let is_costly =
+            next.phase == Phase::CatchUp && self.explorer.state().scenarios.is_catch_up_costly();
+        next.only_rare = !is_costly
+            && (injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(100) >= percent);
         Some(next)
     }
 
